@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.lock_record import MOST_MINUTES
-from quorumshift.domain.rolling.services import ServiceTasks
+from quorumshift.guard.decisions.services import ServiceTasks
 from quorumshift.ports.deployments import NodeByNode
 from quorumshift.report.findings import short
 from quorumshift.report.forecast import PlanPreview

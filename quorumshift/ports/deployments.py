@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution, Position
     from quorumshift.domain.recovery.rollback import ReverseHandovers
     from quorumshift.domain.request.request import Request
-    from quorumshift.domain.rolling.services import ServiceTasks
+    from quorumshift.guard.decisions.services import ServiceTasks
 
 RECONCILE = "reconcile-"
 """The name of a handover that belongs to no deployment begins with this."""

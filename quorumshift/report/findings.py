@@ -16,7 +16,7 @@ from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import Approval, Pause, approval_of
 from quorumshift.domain.deployment.marks import StopRequest, find_stop
 from quorumshift.domain.deployment.progress import HookResult
-from quorumshift.domain.rolling.rules import Phase
+from quorumshift.domain.rules import Phase
 from quorumshift.domain.text import pass_or_fail
 
 Document = Mapping[str, Any]

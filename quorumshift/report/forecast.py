@@ -40,7 +40,7 @@ from quorumshift.domain.handover.goal import (
 from quorumshift.domain.handover.locks import is_locked, is_pinned, locked
 from quorumshift.domain.handover.planner import fallback_goal, plan
 from quorumshift.domain.handover.steps import OF_ECS, Goal, PathRow, Plan, PlanDecision, StepKind
-from quorumshift.domain.rolling.rules import DueNode
+from quorumshift.domain.rules import DueNode
 
 
 class PredictedOutcome(StrEnum):

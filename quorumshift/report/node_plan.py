@@ -23,10 +23,10 @@ from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.facts import Facts, derive_facts
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision, Step, StepKind
-from quorumshift.domain.rolling.nodes import may_lead_first, next_move
-from quorumshift.domain.rolling.rules import Gate, Rule
-from quorumshift.domain.rolling.services import ServiceTasks
+from quorumshift.domain.rules import Gate, Rule
 from quorumshift.domain.text import and_list, one_line
+from quorumshift.guard.decisions.nodes import may_lead_first, next_move
+from quorumshift.guard.decisions.services import ServiceTasks
 from quorumshift.report.findings import Document, last_poll, ruled
 from quorumshift.report.forecast import (
     NodeTurn,

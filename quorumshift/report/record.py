@@ -12,7 +12,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
 from quorumshift.domain.messages.failure import STATUS, Command, Failure, first_command
 from quorumshift.domain.request.request import FOLLOWS
-from quorumshift.domain.rolling.rules import Phase
+from quorumshift.domain.rules import Phase
 from quorumshift.domain.text import one_line, pass_or_fail
 from quorumshift.report.findings import (
     Document,

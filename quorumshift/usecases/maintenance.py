@@ -30,7 +30,7 @@ from quorumshift.domain.maintenance.plan import (
 )
 from quorumshift.domain.messages.notice import nodes_due
 from quorumshift.domain.request.request import LONGEST_DESCRIPTION
-from quorumshift.domain.rolling.rules import Due, Rule
+from quorumshift.domain.rules import Due, Rule
 from quorumshift.ports.deployments import ExecutionSequence
 from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages
 from quorumshift.ports.tasks import Placements

@@ -6,10 +6,10 @@ from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.rolling.cache import Cache
-from quorumshift.domain.rolling.identity import Identity
-from quorumshift.domain.rolling.life import converts
-from quorumshift.engines.rolling.starting import begin
+from quorumshift.guard.decisions.cache import Cache
+from quorumshift.guard.decisions.identity import Identity
+from quorumshift.guard.decisions.life import converts
+from quorumshift.guard.starting import begin
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
 

@@ -11,12 +11,12 @@ from quorumshift.domain.errors import RollbackFailed, Transient
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.failure import ways_out
 from quorumshift.domain.messages.outcome import failed, held
-from quorumshift.domain.rolling.events import Condemned
-from quorumshift.domain.rolling.memory import last_cache
-from quorumshift.domain.rolling.record import Record, Status, id_for
-from quorumshift.domain.rolling.services import running_text
-from quorumshift.domain.rolling.verdict import FROZEN, HELD, TWINS
-from quorumshift.engines.rolling.starting import FOLLOW, requested
+from quorumshift.guard.decisions.events import Condemned
+from quorumshift.guard.decisions.memory import last_cache
+from quorumshift.guard.decisions.record import Record, Status, id_for
+from quorumshift.guard.decisions.services import running_text
+from quorumshift.guard.decisions.verdict import FROZEN, HELD, TWINS
+from quorumshift.guard.starting import FOLLOW, requested
 from quorumshift.usecases.retries import deliver
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring

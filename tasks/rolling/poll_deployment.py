@@ -7,9 +7,9 @@ from typing import Any
 from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.poll import poll_metrics
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.rolling.memory import Poll
-from quorumshift.domain.rolling.rules import Phase
+from quorumshift.domain.rules import Phase
 from quorumshift.domain.text import as_json
+from quorumshift.guard.decisions.memory import Poll
 from tasks.rolling.wiring import guard
 from tasks.wiring import answers_ping, wiring
 

@@ -11,10 +11,10 @@ from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.errors import DeploymentHeld, RollbackFailed
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.recovery.rollback import RollbackDecision
-from quorumshift.domain.rolling.events import Stuck
-from quorumshift.domain.rolling.memory import WAIT, Poll
-from quorumshift.domain.rolling.rules import Phase
-from quorumshift.domain.rolling.verdict import HELD
+from quorumshift.domain.rules import Phase
+from quorumshift.guard.decisions.events import Stuck
+from quorumshift.guard.decisions.memory import WAIT, Poll
+from quorumshift.guard.decisions.verdict import HELD
 from quorumshift.usecases.watching import RollbackStatus
 from tasks.rolling.wiring import deployments, guard
 from tasks.wiring import answers_ping, wiring

@@ -8,9 +8,9 @@ from typing import Any
 from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.request import PREVIOUS
-from quorumshift.domain.rolling.services import Services, ServiceState
-from quorumshift.domain.rolling.state import State
-from quorumshift.engines.rolling.starting import (
+from quorumshift.guard.decisions.services import Services, ServiceState
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.starting import (
     FOLLOW,
     goes_back,
     is_automatic,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.engines.rolling.starting import continues
+from quorumshift.guard.starting import continues
 from tasks.rolling.wiring import deployments
 from tasks.save_snapshot import handler as save
 from tasks.wiring import answers_ping

@@ -8,10 +8,10 @@ from typing import Any
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import DeploymentHeld
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.rolling.events import Condemned, Stuck
-from quorumshift.domain.rolling.memory import Poll, last_cache
-from quorumshift.domain.rolling.record import Status
-from quorumshift.domain.rolling.verdict import FROZEN, HELD, LOCKS_RUN_OUT
+from quorumshift.guard.decisions.events import Condemned, Stuck
+from quorumshift.guard.decisions.memory import Poll, last_cache
+from quorumshift.guard.decisions.record import Status
+from quorumshift.guard.decisions.verdict import FROZEN, HELD, LOCKS_RUN_OUT
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping
 

@@ -6,8 +6,8 @@ from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.maintenance.plan import DUE
-from quorumshift.domain.rolling.rules import Due
-from quorumshift.engines.rolling.starting import FOLLOW, RESTART
+from quorumshift.domain.rules import Due
+from quorumshift.guard.starting import FOLLOW, RESTART
 from tasks.rolling.wiring import deployments
 from tasks.validate_request import handler as validate
 from tasks.wiring import answers_ping, wiring

@@ -12,9 +12,9 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.messages.outcome import deployed
-from quorumshift.domain.rolling.memory import Poll
-from quorumshift.domain.rolling.rules import Phase
-from quorumshift.domain.rolling.services import running_text
+from quorumshift.domain.rules import Phase
+from quorumshift.guard.decisions.memory import Poll
+from quorumshift.guard.decisions.services import running_text
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
 

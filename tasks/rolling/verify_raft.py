@@ -7,8 +7,8 @@ from typing import Any
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ClusterUnsafe
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.rolling.state import State
-from quorumshift.engines.rolling.starting import continues
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.starting import continues
 from tasks.rolling.wiring import deployments, guard
 from tasks.verify_raft import handler as verify
 from tasks.wiring import answers_ping

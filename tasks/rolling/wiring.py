@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, cast
 from tasks.wiring import wiring
 
 if TYPE_CHECKING:
-    from quorumshift.engines.rolling.guard import Guard
-    from quorumshift.engines.rolling.reconciler import Reconciler
-    from quorumshift.engines.rolling.records import RollingDeployments
+    from quorumshift.guard.loop import Guard
+    from quorumshift.guard.reconciler import Reconciler
+    from quorumshift.guard.records import RollingDeployments
 
 
 def deployments() -> RollingDeployments:
@@ -20,7 +20,7 @@ def deployments() -> RollingDeployments:
 
 def guard() -> Guard:
     """Build what observes, decides and acts."""
-    from quorumshift.engines.rolling.guard import Guard
+    from quorumshift.guard.loop import Guard
 
     w = wiring()
     return Guard(
@@ -37,7 +37,7 @@ def guard() -> Guard:
 
 def reconciler() -> Reconciler:
     """Build what guards the cluster while no execution of ``deploy`` does."""
-    from quorumshift.engines.rolling.reconciler import Reconciler
+    from quorumshift.guard.reconciler import Reconciler
 
     w = wiring()
     deploys, repairs = w.sequence("deploy"), w.sequence("handover")

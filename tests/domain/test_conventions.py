@@ -10,14 +10,15 @@ from enum import Enum
 from typing import Any
 
 import quorumshift.domain
+import quorumshift.guard.decisions
 import quorumshift.usecases
 import tasks
 from quorumshift.domain.messages.failure import STATUS
-from quorumshift.domain.rolling.rules import Due, Rule
+from quorumshift.domain.rules import Due, Rule
 
 
 def _classes() -> Iterator[type]:
-    for package in (quorumshift.domain, quorumshift.usecases, tasks):
+    for package in (quorumshift.domain, quorumshift.guard.decisions, quorumshift.usecases, tasks):
         for found in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             module = importlib.import_module(found.name)
             yield from (
@@ -124,5 +125,5 @@ def _parts_that_say_something(value: Any) -> set[str]:
 
 def test_a_value_of_the_domain_is_never_changed() -> None:
     for value in VALUES:
-        if value.__module__.startswith("quorumshift.domain"):
+        if value.__module__.startswith(("quorumshift.domain", "quorumshift.guard.decisions")):
             assert value.__dataclass_params__.frozen, value.__name__

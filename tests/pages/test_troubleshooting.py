@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD
-from quorumshift.domain.rolling import verdict
+from quorumshift.guard.decisions import verdict
 from quorumshift.report.github import as_markdown
 from quorumshift.report.record import as_text, failure_of, record
 from quorumshift.report.timeline import Timeline

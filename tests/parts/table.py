@@ -45,6 +45,8 @@ _BEYOND_THE_GATE = (
     "tests/engines/rolling/test_adoption.py",
     "tests/engines/rolling/test_commands.py",
     # They simulate whole deployments, and list no seed that has found a bug.
+    "tests/engines/rolling/test_gates.py",
+    "tests/engines/rolling/test_going_back.py",
     "tests/crash/rolling/test_copies.py",
     "tests/crash/rolling/test_declared.py",
     "tests/crash/test_bootstrap.py",
@@ -107,7 +109,7 @@ def _rehearsals_of(server: str) -> str:
 
 UNIT = (
     Row("unit", r"^tests/crash/", BACKGROUND, together),
-    Row("unit", r"^tests/(domain|engines|usecases|workflows)/", BACKGROUND, together),
+    Row("unit", r"^tests/(domain|engines|guard|usecases|workflows)/", BACKGROUND, together),
     Row("unit", r"^tests/(servers|launcher)/", 0.4, together),
     Row("unit", r"^tests/(cli|doctor)/", 0.8, together),
     Row("unit", r"", 0.8, together),

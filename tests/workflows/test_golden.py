@@ -13,7 +13,7 @@ from statelint.config import Config
 from statelint.linter import Linter
 
 from quorumshift.domain.request.request import KEYS, parse_request
-from quorumshift.domain.rolling.rules import Phase
+from quorumshift.domain.rules import Phase
 from tests.workflows.event_costs import following
 from tests.workflows.interpreter import type_of
 from workflows.rendered import GOLDEN, NAMES, machine

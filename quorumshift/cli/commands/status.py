@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.domain.maintenance.plan import DuePlan
-    from quorumshift.domain.rolling.services import ServiceTasks
+    from quorumshift.guard.decisions.services import ServiceTasks
     from quorumshift.report.nodes import NodeRow
 
 
@@ -97,7 +97,7 @@ def _with_rules(
     """Give each due node the rule that holds it. ``held``: the services of a hold."""
     from dataclasses import replace
 
-    from quorumshift.domain.rolling.rules import Rule
+    from quorumshift.domain.rules import Rule
 
     plan, progress = table(found, "due"), table(table(found, "execution"), "nodeByNode")
     outdated = {task for one in held for task in one.outdated}

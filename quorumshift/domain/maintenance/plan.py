@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.maintenance.notices import Retirement, retirements_of
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
-from quorumshift.domain.rolling.rules import Due, Gate, Rule
+from quorumshift.domain.rules import Due, Gate, Rule
 from quorumshift.domain.text import and_list
 
 DUE = "due"

@@ -11,11 +11,11 @@ from quorumshift.engines.base import Context, Engine
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-    from quorumshift.engines.rolling.commands import FleetReader
-    from quorumshift.engines.rolling.fleet import Fleet
-    from quorumshift.engines.rolling.records import RollingDeployments
-    from quorumshift.engines.rolling.store import Store
     from quorumshift.function_specs import EngineFunctions
+    from quorumshift.guard.commands import FleetReader
+    from quorumshift.guard.fleet import Fleet
+    from quorumshift.guard.records import RollingDeployments
+    from quorumshift.guard.store import Store
     from quorumshift.ports.deployments import AlarmReader
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.tasks import TaskDiscovery
@@ -56,7 +56,7 @@ class Rolling(Engine):
 
     def discovery(self, context: Context) -> Fleet:
         from quorumshift.adapters.aws.ecs.instances import EcsInstances
-        from quorumshift.engines.rolling.fleet import Fleet
+        from quorumshift.guard.fleet import Fleet
 
         settings, ecs = context.settings, context.client("ecs")
         instances = EcsInstances(ecs, context.client("ec2"), settings.cluster)
@@ -69,7 +69,7 @@ class Rolling(Engine):
         )
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
-        from quorumshift.engines.rolling.fleet import NamedMembers
+        from quorumshift.guard.fleet import NamedMembers
 
         return (
             client
@@ -78,8 +78,8 @@ class Rolling(Engine):
         )
 
     def deployments(self, context: Context, tasks: TaskDiscovery) -> RollingDeployments:
-        from quorumshift.engines.rolling.images import Pinner
-        from quorumshift.engines.rolling.records import RollingDeployments
+        from quorumshift.guard.images import Pinner
+        from quorumshift.guard.records import RollingDeployments
 
         def definitions(revision: str) -> EcsTaskDefinitions:
             from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
@@ -95,7 +95,7 @@ class Rolling(Engine):
 
         last_resort = None
         if executions := context.executions:
-            from quorumshift.engines.rolling.commands import state_in_executions
+            from quorumshift.guard.commands import state_in_executions
 
             last_resort = cache(lambda why: state_in_executions(executions(), why))
         settings, fleet = context.settings, cast("Fleet", tasks)
@@ -106,7 +106,7 @@ class Rolling(Engine):
     def storage(self, context: Context) -> Store:
         from quorumshift.adapters.aws.table import DynamoTable
         from quorumshift.config.settings import guard_table
-        from quorumshift.engines.rolling.store import Store
+        from quorumshift.guard.store import Store
 
         settings = context.settings
         return Store(
@@ -118,19 +118,19 @@ class Rolling(Engine):
         )
 
     def alarms(self, context: Context) -> AlarmReader:
-        from quorumshift.engines.rolling.fleet import NamedAlarms
+        from quorumshift.guard.fleet import NamedAlarms
 
         return NamedAlarms(
             context.client("cloudwatch"), tuple(context.settings.watched_alarms or ())
         )
 
     def reader_class(self) -> type[FleetReader]:
-        from quorumshift.engines.rolling.commands import FleetReader
+        from quorumshift.guard.commands import FleetReader
 
         return FleetReader
 
     def stopper_class(self) -> type[DeploymentStopper]:
-        from quorumshift.engines.rolling.commands import RollingStopper
+        from quorumshift.guard.commands import RollingStopper
 
         return RollingStopper
 

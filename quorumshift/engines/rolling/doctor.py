@@ -17,7 +17,7 @@ from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.maintenance.plan import DUE, RECENT_SECONDS, DuePlan
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
-from quorumshift.engines.rolling.fitness import (
+from quorumshift.guard.fitness import (
     CONTROLLER,
     NETWORK_MODE,
     controller_fix,

@@ -6,7 +6,7 @@ drafted. For any other server ``deployment.irreversible`` says it.
 
 from __future__ import annotations
 
-from quorumshift.domain.rolling.versions import MINOR, PATCH, OneWay
+from quorumshift.guard.decisions.versions import MINOR, PATCH, OneWay
 
 ONE_WAY = {
     # An older node exits on a folder that a newer one has opened (OpenSearch issue 2405).

@@ -19,7 +19,7 @@ def called() -> dict[str, str]:
     """Every operation that the adapters call right there → where. Those of a sandbox are left out:
     what it makes has names of its own, and is removed whatever happens."""
     found: dict[str, str] = {}
-    folders = ("adapters", "adopt", "doctor", "engines", "servers")
+    folders = ("adapters", "adopt", "doctor", "engines", "guard", "servers")
     for path in (each for folder in folders for each in (ROOT / folder).rglob("*.py")):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):

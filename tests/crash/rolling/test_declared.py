@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.engines.rolling.reconciler import Reconciler
+from quorumshift.guard.reconciler import Reconciler
 from tests.crash.campaign import run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling import world

@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import Membership, RaftView
-from quorumshift.domain.rolling import decision, verdict
-from quorumshift.domain.rolling.nodes import _Cluster
-from quorumshift.engines.rolling.fleet import NamedAlarms
-from quorumshift.engines.rolling.reconciler import Reconciler
+from quorumshift.guard.decisions import decision, verdict
+from quorumshift.guard.decisions.nodes import _Cluster
+from quorumshift.guard.fleet import NamedAlarms
+from quorumshift.guard.reconciler import Reconciler
 from quorumshift.usecases.maintenance import Maintainer
 from quorumshift.usecases.own_checks import OwnChecks
 from tests.crash import machines
@@ -327,7 +327,7 @@ def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expect
         return replace(view, reports={**view.reports, **own})
 
     monkeypatch.setattr(RollingWorld, "_observe", with_sole_copies)
-    monkeypatch.setattr("quorumshift.domain.rolling.nodes._drain", lambda node: None)
+    monkeypatch.setattr("quorumshift.guard.decisions.nodes._drain", lambda node: None)
     assert ends("joining", faults) == [expected]
     assert ends("static", faults) == ["Deployed"]  # its data outlive the task
 

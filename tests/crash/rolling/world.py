@@ -29,9 +29,9 @@ from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.data import key_at, to_json
 from quorumshift.domain.handover.lock_record import MOST_MINUTES, TAG, LockRecord
-from quorumshift.domain.rolling.record import id_for
-from quorumshift.domain.rolling.state import State
-from quorumshift.domain.rolling.versions import Version
+from quorumshift.guard.decisions.record import id_for
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.versions import Version
 from tests.crash.aws import ALARM
 from tests.crash.deeds import Deeds
 from tests.crash.faults import Fault, Schedule

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.rolling.rules import Due, Phase, Rule
+from quorumshift.domain.rules import Due, Phase, Rule
 from tests.adapters.aws.api import refusal
 from tests.crash.faults import Fault
 from tests.crash.rolling.scheduler import JOINING, SHAPES

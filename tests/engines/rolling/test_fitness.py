@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.observation import Membership, RaftRole, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import DeploymentRefused
-from quorumshift.engines.rolling.fitness import judge
+from quorumshift.guard.fitness import judge
 from quorumshift.wiring import Wiring
 from tasks.rolling import register_task_definition as state
 from tests.doctor.accounts import expecting, fit

@@ -2,8 +2,8 @@
 
 import pytest
 
-from quorumshift.domain.rolling.decision import decide
-from quorumshift.domain.rolling.rules import Rule
+from quorumshift.domain.rules import Rule
+from quorumshift.guard.decisions.decision import decide
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld
 from tests.engines.rolling.test_bad_days import cluster
@@ -24,8 +24,8 @@ def steps(monkeypatch):
         kinds.update([str(step.kind)] if step else [])
         return decision
 
-    for user in ("guard", "reconciler"):
-        monkeypatch.setattr(f"quorumshift.engines.rolling.{user}.decide", deciding)
+    for user in ("loop", "reconciler"):
+        monkeypatch.setattr(f"quorumshift.guard.{user}.decide", deciding)
     return found
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from quorumshift import registry
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-from quorumshift.domain.rolling.versions import Image, Version
-from quorumshift.engines.rolling.images import Pinner, planned, pulled
+from quorumshift.guard.decisions.versions import Image, Version
+from quorumshift.guard.images import Pinner, planned, pulled
 from tests.adapters.aws.conftest import client
 from tests.sample import SETTINGS
 

@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.maintenance.plan import DuePlan, DueVoter
-from quorumshift.domain.rolling.rules import Due, Rule
+from quorumshift.domain.rules import Due, Rule
 from tests.crash.faults import Fault
 from tests.crash.machines import DEPLOY
 from tests.crash.rolling.scheduler import RETIRED

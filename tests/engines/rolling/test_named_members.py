@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.observation import (
     RaftView,
     Report,
 )
-from quorumshift.engines.rolling.fleet import NamedMembers
+from quorumshift.guard.fleet import NamedMembers
 from quorumshift.servers.statuses import reports, with_addresses
 
 

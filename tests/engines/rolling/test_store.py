@@ -10,13 +10,13 @@ from quorumshift.adapters.aws.table import DynamoTable, NoTable
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.maintenance.notices import NOTICES, Retirement
-from quorumshift.domain.rolling import older
-from quorumshift.domain.rolling.identity import Identity
-from quorumshift.domain.rolling.record import Record, Status
-from quorumshift.domain.rolling.state import State
-from quorumshift.engines.rolling.store import Store
+from quorumshift.guard.decisions import older
+from quorumshift.guard.decisions.identity import Identity
+from quorumshift.guard.decisions.record import Record, Status
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.store import Store
 from tests.adapters.aws.conftest import client
-from tests.domain.rolling.test_life import play
+from tests.guard.test_life import play
 
 __all__ = ["client"]
 

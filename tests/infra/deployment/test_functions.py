@@ -196,7 +196,7 @@ def called_by_adapters() -> set[str]:
     unbound = r"(?=cloudwatch\.|logs\.(?:put|get)_)"  # a function's parameter is the client
     calls = re.compile(rf"\b(?:self\._|{unbound})({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
     found = set()
-    folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "servers"))
+    folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "guard", "servers"))
     for file in (file for folder in folders for file in folder.rglob("*.py")):
         if file.stem in NOT_THE_FUNCTIONS:
             continue

@@ -27,9 +27,9 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, N
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.rolling.nodes import Move, next_move
-from quorumshift.domain.rolling.rules import Gate, Rule
-from quorumshift.domain.rolling.services import ServiceTasks
+from quorumshift.domain.rules import Gate, Rule
+from quorumshift.guard.decisions.nodes import Move, next_move
+from quorumshift.guard.decisions.services import ServiceTasks
 from tests.crash.rolling.scheduler import Shape
 from tests.domain.handover.model.worlds import (
     BLUE,

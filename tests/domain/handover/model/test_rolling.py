@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.rolling.nodes import _Cluster, next_move
+from quorumshift.guard.decisions.nodes import _Cluster, next_move
 from tests.crash.rolling.scheduler import SHAPES, Shape
 from tests.domain.handover.model.rolling import Rolling, fragile
 from tests.domain.handover.model.worlds import Flaw

@@ -1,0 +1,66 @@
+"""Decides what a poll must read again. An account's clusters share AWS's quotas.
+
+``ListTasks`` and ``DescribeTasks`` share 20 calls a second (ECS API Reference, "Request
+throttling"). So an execution keeps the ARNs of the tasks. They may only tell it to go on waiting:
+before it does anything, it lists them again. It also keeps its record, and goes on with that while
+the table does not answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from quorumshift.guard.decisions.identity import Identity
+from quorumshift.guard.decisions.record import Record, Status
+from quorumshift.guard.decisions.services import Services
+from quorumshift.guard.decisions.state import State
+
+_KEPT_SECONDS = 120.0
+
+
+@dataclass(frozen=True, slots=True)
+class Cache:
+    """What an execution has last read or written. Times are epoch seconds."""
+
+    record: Record
+    identity: Identity
+    read_at: float = 0.0
+    """Before then the table is not asked, because it has not answered."""
+    unsaved: bool = False
+    """The table lacks the last changes of ``record``."""
+    tasks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Service → the ARNs of its running and stopped tasks."""
+    counts: Mapping[str, str] = field(default_factory=dict)
+    """Service → how many tasks each of its deployments had when they were listed."""
+    changed_at: float = 0.0
+    """When those numbers last changed."""
+    listed_at: float = 0.0
+    """When nothing was taken from the cache."""
+
+    def unchanged(self, services: Services, now: float) -> dict[str, tuple[str, ...]]:
+        """Return the tasks of those services in which ECS has started and stopped none."""
+        same = (one.name for one in services if one.counts == self.counts.get(one.name))
+        return {name: self.tasks[name] for name in same if now - self.listed_at < _KEPT_SECONDS}
+
+    def after_listing(
+        self, services: Services, tasks: Mapping[str, tuple[str, ...]], now: float
+    ) -> Cache:
+        """Return the cache with these tasks."""
+        counts = {one.name: one.counts for one in services}
+        return replace(
+            self,
+            tasks=tasks,
+            counts=counts,
+            changed_at=self.changed_at if counts == self.counts else now,
+            listed_at=self.listed_at if self.unchanged(services, now) else now,
+        )
+
+    def over(self, stored: State | None) -> State:
+        """Return the stored state with the changes that it lacks, unless somebody has ended the
+        deployment meanwhile. ``None``: the table cannot be read."""
+        if stored is None or stored.record is None:
+            return State.of(self.record)
+        ended = self.record.status is Status.RUNNING and stored.record.status is not Status.RUNNING
+        lacks = self.unsaved and stored.record.id == self.record.id and not ended
+        return replace(stored, record=self.record) if lacks else stored

@@ -1,0 +1,124 @@
+"""Holds a step back until the members' copies of the data allow it.
+
+A comparison is too costly for each observation. So the decision asks for one only before a step
+that gives a copy up, makes a new one or moves leadership, and before the deployment ends. The
+result is remembered for half a minute.
+
+Example: the leader has lost writes, and the other two agree. It is due first. Leadership moves to
+a sound voter before the new node is admitted, so that node gets a whole copy. Then the copies are
+compared again, and the odd one is removed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from quorumshift.domain.cluster.copies import Agreement, Comparison
+from quorumshift.domain.cluster.observation import Node
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.rules import Rule
+from quorumshift.guard.decisions.nodes import Move
+from quorumshift.guard.decisions.services import ServiceTasks
+
+FRESH_SECONDS, RETRY_SECONDS = 30.0, 3.0
+"""How long a comparison counts; and one that could not tell."""
+_GIVES_UP = (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
+_NEEDS_LEADER = (StepKind.ADMIT, StepKind.TRANSFER)
+COMPARING = Move(
+    "The copies of the data are being compared.", rule=Rule.COPIES_UNKNOWN, compare=True
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Compared:
+    """The last comparison. ``at``: when it ended, or last allowed a step. ``tasks``: those of the
+    voters in it. ``odd``: the Raft ids that it found odd. ``odd_before``: those that earlier ones
+    did; a static member may come back with its old damage."""
+
+    result: Comparison
+    at: float
+    tasks: frozenset[str]
+    odd: frozenset[str] = frozenset()
+    odd_before: frozenset[str] = frozenset()
+
+    @classmethod
+    def after(cls, last: Compared | None, result: Comparison, facts: Facts, at: float) -> Compared:
+        """Return the memory of a comparison of the healthy voters."""
+        healthy = facts.health.healthy
+        odd = frozenset(str(node.raft_id) for node in healthy if result.outvotes(node.address))
+        return cls(
+            result, at, _tasks(facts), odd, last.odd | last.odd_before if last else frozenset()
+        )
+
+
+def current(last: Compared | None, facts: Facts) -> Comparison | None:
+    """Return the result if it still counts. An agreement also holds for fewer voters."""
+    if last is None:
+        return None
+    result, tasks = last.result, _tasks(facts)
+    limit = RETRY_SECONDS if result.agreement is Agreement.UNKNOWN else FRESH_SECONDS
+    covers = tasks <= last.tasks if result.allows else tasks == last.tasks
+    return result if covers and facts.observation.at - last.at <= limit else None
+
+
+def checked(
+    move: Move, facts: Facts, services: Sequence[ServiceTasks], last: Compared | None, *, undo: bool
+) -> Move:
+    """Return the move, or what the copies require instead. ``undo``: a swap is being undone, which
+    removes only the node that has just come."""
+    step = move.step
+    node = facts.observation.node(step.address) if step else None
+    if not (step and node and facts.known) or move.shared or not facts.leader.task:
+        return move
+    gives_up = step.kind in _GIVES_UP and node in facts.health.healthy and node.task and not undo
+    if not (gives_up or step.kind in _NEEDS_LEADER):
+        return move
+    if (copies := current(last, facts)) is None:
+        return replace(COMPARING, due=move.due)
+    # The first due node goes next, unless this step only repairs the cluster or serves the bake.
+    due = next((one.address for one in move.due[:1] if one.rule is None), None)
+    leaving = node if gives_up else facts.observation.node(due or "")
+    if leaving in facts.health.healthy and (held := _held(leaving, copies, services)):
+        return replace(held, due=move.due)
+    if instead := _with_sound_leader(step, facts, copies):
+        return replace(instead, due=move.due)
+    if gives_up:
+        return replace(move, step=replace(step, reason=f"{step.reason} {copies.sentence}"))
+    return move
+
+
+def _held(node: Node | None, copies: Comparison, services: Sequence[ServiceTasks]) -> Move | None:
+    """A rollback waits only for a known difference: the bad version may be what hides them."""
+    if node is None or copies.spares(node.address):
+        return None
+    if copies.agreement is Agreement.DIFFER:
+        return Move(copies.sentence, rule=Rule.COPIES_DIFFER)
+    if any(node.task in one.unproven and node.task in one.outdated for one in services):
+        return None
+    return Move(copies.sentence, rule=Rule.COPIES_UNKNOWN)
+
+
+def _with_sound_leader(step: Step, facts: Facts, copies: Comparison) -> Move | None:
+    """A new node copies the leader, so a copy that is known to be wrong must not lead."""
+    leader = facts.leader
+    if step.kind is StepKind.TRANSFER:
+        wrong = step.address
+    elif step.address != leader.address:
+        wrong = leader.address
+    else:
+        return None
+    if not copies.outvotes(wrong):
+        return None
+    sound = [n for n in facts.health.healthy if n.address not in copies.odd and n is not leader]
+    why = f"{wrong} must not lead, or new nodes would copy it. {copies.sentence}"
+    if not (sound and facts.capabilities.leadership_transfer):
+        advice = "Leadership cannot be moved, so stop its task: then another one is elected."
+        return Move(f"{why} {advice}", rule=Rule.COPIES_DIFFER)
+    to = sound[0]
+    return Move(why, Step(StepKind.TRANSFER, to.address, to.raft_id, to.task, why))
+
+
+def _tasks(facts: Facts) -> frozenset[str]:
+    return frozenset(node.task or node.address for node in facts.health.healthy)

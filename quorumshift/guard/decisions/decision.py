@@ -1,0 +1,398 @@
+"""The one decision: an observation and the stored state go in, and the next actions come out."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from quorumshift.domain.cluster.observation import Node
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause, approval_of
+from quorumshift.domain.deployment.poll import (
+    DeploymentAssessment,
+    DeploymentDecision,
+    assess_deployment,
+)
+from quorumshift.domain.deployment.progress import (
+    DeploymentStage,
+    EndedBy,
+    StageStatus,
+    answers_that_count,
+)
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rules import Gate, Phase, Rule
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions import baking, copies, drains, life, verdict
+from quorumshift.guard.decisions.events import Completed, Observed
+from quorumshift.guard.decisions.memory import (
+    MOST_ITEMS,
+    WAIT,
+    Limits,
+    Observation,
+    Poll,
+)
+from quorumshift.guard.decisions.nodes import Move, health_text, next_move
+from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
+from quorumshift.guard.decisions.services import unsettled
+from quorumshift.guard.decisions.state import State
+
+_SHOWS_SECONDS = 5.0
+"""How long ECS usually needs to show a change."""
+_PHASES = {Rule.APPROVAL: Phase.WAITING_FOR_APPROVAL, Rule.FREEZE: Phase.FROZEN}
+_ENDS = {
+    Status.SUCCEEDED: Phase.DEPLOYED,
+    Status.ROLLING_BACK: Phase.ROLLING_BACK,
+    Status.ROLLED_BACK: Phase.ROLLED_BACK,
+    Status.HELD: Phase.HELD,
+    Status.SUPERSEDED: Phase.SUPERSEDED,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """What to store, and what to do."""
+
+    poll: Poll
+    """Its ``meaning`` says whether the execution goes on."""
+    state: State
+    """To be saved if it differs from the observed one."""
+    move: Move
+    check: Node | None = None
+    """A new voter to run the team's checks on."""
+    ask: Pause | None = None
+    """An approval to ask for."""
+    rolls_back: bool = False
+    """Services have got the bad version since the rollback began, and must go back too."""
+    unpins: tuple[str, ...] = ()
+    """The services that must get their revision with its tags, and not our pinned copy."""
+
+    def only_waits(self, seen: Observation) -> bool:
+        """Whether nothing is to be done, stored or ended."""
+        deploys = self.rolls_back or self.unpins
+        acts = self.move.step or self.move.compare or self.check or self.ask or deploys
+        goes_on = self.poll.meaning == WAIT and not self.poll.memory.fault
+        return goes_on and not acts and self.state == seen.state
+
+
+def decide(seen: Observation, last: Poll, limits: Limits) -> Decision:
+    """Return what to do now. ``last``: the poll of the decision before, which names the deployment
+    if an execution follows one. Never raises."""
+    return _Decider(seen, last, limits).decide()
+
+
+class _Decider:
+    """Each method may add to ``poll``."""
+
+    def __init__(self, seen: Observation, last: Poll, limits: Limits) -> None:
+        self.seen, self.limits, self.now = seen, limits, seen.at
+        self.gap = max(0.0, seen.at - last.at)
+        self.state = seen.state
+        self.situation = life.Situation(
+            seen.services, seen.at, not limits.managed, limits.roll_back_others, limits.one_way
+        )
+        self.check: Node | None = None
+        self.ask: Pause | None = None
+        self.poll = replace(
+            last,
+            at=seen.at,
+            waited=int(seen.at - last.memory.began),
+            cluster=seen.facts.observation,
+            verdict=seen.facts.verdict,
+            health=health_text(seen.facts, seen.tasks),
+            healthy=tuple(str(node.task) for node in seen.facts.health.healthy),
+            unseen="",
+            meaning=WAIT,
+            memory=verdict.remember_cluster(last, seen),
+        )
+
+    def decide(self) -> Decision:
+        seen, record = self.seen, self.seen.record
+        if not (record and self.poll.deployment.id):
+            # Once ECS has only one version left, that one must repair the cluster, good or bad.
+            mixed = bool(unsettled(seen.services) or self.poll.memory.left)
+            unfinished = record if record and mixed and not record.is_finished else None
+            move = self._move(unfinished, self._gate_without_execution(unfinished, mixed=mixed))
+            return Decision(self.poll, self.state, move)
+        record = self._follow(record)
+        if record.status not in self._going_on():
+            return self._end(record, assess=True)
+        if pinned := tuple(one.name for one in seen.services if self.state.asks_for_tag(one)):
+            return self._unpinning(pinned)
+        self._judge(record)
+        gate = self._gate(record)
+        move = self._move(record, gate)
+        memory = self.poll.memory
+        # A rollback stops the new voters that have no lock, so a swap is undone first. That
+        # cannot happen in an unsupported cluster, and twins serve clients for as long as we wait.
+        stuck = seen.facts.observation.unsupported and move.step is None
+        if memory.fault and (move.at_rest or stuck or self.now - memory.fault_at >= LAG_SECONDS):
+            return Decision(replace(self.poll, meaning=memory.fault), self.state, Move(move.reason))
+        if self._finds_stragglers(record):
+            self._remember(rolled_back_at=self.now, progress_at=self.now)
+            return Decision(self.poll, self.state, Move(move.reason), rolls_back=True)
+        if gate is None and move.whole and self._is_complete(record):
+            if waits := self._last_comparison():
+                self.poll = replace(self.poll, waits_for=waits.reason, rule=waits.rule)
+                return Decision(self.poll, self.state, waits)
+            return self._end(self._after(Completed(record.id), record), assess=False)
+        return Decision(self.poll, self.state, move, self.check, self.ask)
+
+    def _after(self, event: Observed | Completed, record: Record) -> Record:
+        self.state = life.advance(self.state, event, self.situation).state
+        return self.state.record or record
+
+    def _remember(self, **what: object) -> None:
+        self.poll = replace(self.poll, memory=replace(self.poll.memory, **what))
+
+    # Whose deployment it is, and whether its version is good
+
+    def _going_on(self) -> tuple[Status, ...]:
+        """A repeated poll of a rollback may find what its first attempt has saved."""
+        back = (Status.ROLLING_BACK, Status.ROLLED_BACK, Status.HELD)
+        return back if self.poll.is_rollback else (Status.RUNNING,)
+
+    def _follow(self, record: Record) -> Record:
+        seen, poll = self.seen, self.poll
+        if seen.later:
+            record = replace(record, status=Status.SUPERSEDED, message=seen.later)
+        elif record.status in self._going_on():
+            record = self._after(Observed(record.id, poll.memory.targets), record)
+        if poll.is_rollback:
+            self._count_failures_of_rollback(record)
+            return record
+        primaries = {one.name: one.primary.id for one in seen.services}
+        shown = {name: one for name, one in record.targets.items() if primaries[name] == one.id}
+        self._remember(targets={**poll.memory.targets, **shown})
+        new = (
+            (one, record.targets[one.name]) for one in seen.services if one.name in record.targets
+        )
+        found = (task for one, target in new for task in one.failures(target.id))
+        failures = {one.task: one for one in (*poll.failures, *found)}
+        counted = [one for one in failures.values() if one.task not in record.excused]
+        self.poll = replace(
+            self.poll,
+            failures=tuple(counted[-MOST_ITEMS:]),
+            alarms=tuple(one for one in seen.alarms if one.name not in record.excused),
+            checks=answers_that_count((*poll.checks, *seen.checks)),
+        )
+        return record
+
+    def _count_failures_of_rollback(self, record: Record) -> None:
+        """A deployment that ECS makes primary again brings its earlier failures along."""
+        services, before = self.seen.services, self.poll.memory.failed_before
+        if before is None:
+            before = tuple(task.arn for one in services for task in one.tasks if task.failure)
+            self._remember(failed_before=before)
+        back = (one for one in services if record.is_back(one) and one.primary.id not in record.bad)
+        found = (task for one in back for task in one.failures(one.primary.id))
+        failures = {
+            one.task: one for one in (*self.poll.failures, *found) if one.task not in before
+        }
+        self.poll = replace(self.poll, failures=tuple(failures.values())[-MOST_ITEMS:])
+
+    def _unpinning(self, names: tuple[str, ...]) -> Decision:
+        shown = self.poll.memory.targets
+        self._remember(targets={name: one for name, one in shown.items() if name not in names})
+        why = f"{and_list(names)} must get the image that the tag names now."
+        return Decision(replace(self.poll, waits_for=why), self.state, Move(why), unpins=names)
+
+    def _judge(self, record: Record) -> None:
+        if not self.poll.is_rollback:
+            memory = verdict.remember_version(self.poll.memory, self.seen, record, self.gap)
+            self.poll = replace(self.poll, memory=memory)
+        if not self.poll.memory.fault:
+            fault = verdict.find_fault(self.poll, self.seen, record, self.limits)
+            self._remember(fault=fault, fault_at=self.now)
+
+    # The rules that hold back all nodes
+
+    def _gate_without_execution(self, record: Record | None, *, mixed: bool) -> Gate | None:
+        if missing := self.seen.missing:
+            return Gate(Rule.SERVICE_MISSING, f"The service {and_list(missing)} is gone.")
+        if not mixed:
+            return self._stabilising()
+        if record and record.holds(self.seen.services):
+            return Gate(Rule.HELD, f"Deployment {record.id} is held.")
+        return Gate(Rule.NOT_FOLLOWED, "No execution follows the deployment yet.")
+
+    def _gate(self, record: Record) -> Gate | None:
+        memory = self.poll.memory
+        if memory.fault:
+            return Gate(Rule.BAD_VERSION, memory.fault.cause)
+        if self.poll.is_rollback:
+            return self._stabilising() or self._distrusting()
+        if record.targets.keys() - memory.targets.keys():
+            return Gate(Rule.NOT_FOLLOWED, "ECS does not show the deployment yet.")
+        new = verdict.new_nodes(self.seen, record, memory)
+        healthy = [node for node in new if node in self.seen.facts.health.healthy]
+        if gate := self._stabilising() or self._checking(healthy):
+            return gate
+        gate = self._baking(record) or (self._distrusting() if record.restores else None)
+        if gate is None and memory.left:
+            gate = self._approval(record) or self._freeze(record)
+        if gate:  # these count against no node's time
+            self._remember(progress_at=self.now)
+        return gate
+
+    def _stabilising(self) -> Gate | None:
+        steady = self.now - self.poll.memory.steady_since
+        if steady >= self.seen.facts.policy.stabilisation_seconds:
+            return None
+        return Gate(Rule.STABILISING, "The cluster must stay healthy for a moment.")
+
+    def _checking(self, new: list[Node]) -> Gate | None:
+        self.check = next((node for node in new if node.task not in self.poll.memory.checked), None)
+        return Gate(Rule.CHECKS, f"{self.check.address} is being checked.") if self.check else None
+
+    def _proving(self, record: Record) -> list[Node]:
+        """The new nodes whose version must still bake."""
+        followed = self.poll.deployment.id and not self.poll.is_rollback
+        bakes = followed and self.limits.bake_seconds
+        return baking.unproven(self.seen, record, self.poll.memory) if bakes else []
+
+    def _baking(self, record: Record) -> Gate | None:
+        seconds = self.limits.bake_seconds
+        memory, gate = baking.baked(
+            self.seen, record, self.poll.memory, self._proving(record), seconds
+        )
+        self.poll = replace(self.poll, memory=memory)
+        return gate
+
+    def _distrusting(self) -> Gate | None:
+        """If a node of the way back has failed, its successor bakes before another one begins."""
+        memory, seconds = self.poll.memory, self.limits.bake_seconds
+        if not (self.poll.failures and memory.left) or self.now - memory.steady_since >= seconds:
+            return None
+        why = f"A node of the rollback has failed, so all must stay healthy for {seconds} s."
+        return Gate(Rule.BAKING, why)
+
+    def _approval(self, record: Record) -> Gate | None:
+        """The first pause is before the first node, and the second one after it."""
+        for pause in (TRAFFIC, HANDOVER) if self.poll.memory.checked else (TRAFFIC,):
+            approval = approval_of(self.poll.checks, pause)
+            approved = approval.answer and approval.answer.passed
+            if pause.name in record.mark.approve and not approved:
+                asked = approval.question and pause.name in self.poll.memory.notified
+                self.ask = None if asked else pause
+                return Gate(Rule.APPROVAL, f"It waits for `quorumshift approve` {place_of(pause)}.")
+        return None
+
+    def _freeze(self, record: Record) -> Gate | None:
+        return Gate(Rule.FREEZE, self.seen.frozen) if verdict.is_frozen(self.seen, record) else None
+
+    # The nodes, and the end
+
+    def _move(self, record: Record | None, gate: Gate | None) -> Move:
+        seen, poll = self.seen, self.poll
+        each = seen.tasks
+        if record:
+            condemned = poll.memory.fault and not poll.is_rollback
+            known = life.rolling_back(record, seen.services) if condemned else record
+            each = known.marking(each, seen.services)
+        compared = poll.memory.copies
+        odd = compared.odd if compared else ()
+        proving = [str(node.task) for node in self._proving(record)] if record else []
+        move = next_move(
+            seen.facts, each, gate, managed=self.limits.managed, odd=odd, proving=proving
+        )
+        if self._is_second_release(move):
+            move = Move(
+                "ECS does not show the last release yet.", due=move.due, rule=Rule.ONE_AT_A_TIME
+            )
+        if self.limits.compares:
+            move = copies.checked(move, seen.facts, each, compared, undo=bool(gate and gate.undoes))
+        if self.limits.requests and poll.deployment.id and not poll.memory.fault:
+            move = drains.with_requests(move, seen.facts, each, poll.steps, self.limits.requests)
+        rule = move.rule or next((one.rule for one in move.due), None)
+        if gate and (gate.undoes or move.whole):
+            rule = gate.rule
+        why = gate.why if gate and move.whole else move.reason
+        self.poll = replace(poll, waits_for=why, rule=rule, due=move.due)
+        if record and poll.deployment.id:
+            deployment = replace(record.deployment(), stages=self._stages(record))
+            self.poll = replace(self.poll, deployment=deployment, phase=self._phase(rule))
+        return move
+
+    def _is_second_release(self, move: Move) -> bool:
+        """Whether a voter would be released while the one before still votes. A stale answer of
+        ECS may hide that release, or change the order of the nodes."""
+        steps = (one for one in reversed(self.poll.steps) if one.kind not in self.limits.requests)
+        step, last = move.step, next(steps, None)
+        if not (step and last and step.kind is last.kind is StepKind.RELEASE):
+            return False
+        voters = {node.address for node in self.seen.facts.health.healthy}
+        both = {step.address, last.address}
+        return len(both & voters) == 2 and self.now - last.at < LAG_SECONDS
+
+    def _last_comparison(self) -> Move | None:
+        """What the end waits for: the last new node has not given a step its turn to compare."""
+        if self.poll.is_rollback or not self.limits.compares:
+            return None
+        if (found := copies.current(self.poll.memory.copies, self.seen.facts)) is None:
+            return copies.COMPARING
+        rule = Rule.COPIES_DIFFER if found.odd else Rule.COPIES_UNKNOWN
+        return None if found.allows else Move(found.sentence, rule=rule)
+
+    def _phase(self, rule: Rule | None) -> Phase:
+        bake = self.poll.memory.bake
+        if self.poll.is_rollback:
+            return Phase.ROLLING_BACK
+        if bake and not bake.done:
+            return Phase.BAKING
+        return _PHASES.get(rule, Phase.REPLACING) if rule else Phase.REPLACING
+
+    def _stages(self, record: Record) -> tuple[DeploymentStage, ...]:
+        """A stage for each node."""
+        memory = self.poll.memory
+        done = len(memory.checked) - bool(memory.bake and not memory.bake.done)
+        total = max(done, sum(one.desired for one in self.seen.tasks if one.name in record.targets))
+        running = StageStatus.FAILED if memory.fault else StageStatus.RUNNING
+        statuses = [*[StageStatus.DONE] * done, running, *[StageStatus.PENDING] * total][:total]
+        return tuple(DeploymentStage(f"Node {n}", one) for n, one in enumerate(statuses, 1))
+
+    def _finds_stragglers(self, record: Record) -> bool:
+        """A tool may update its services one after the other. If it deploys a fix instead, it will
+        supersede the rollback in a moment, so only twins are not waited for."""
+        poll, limits = self.poll, self.limits
+        allowed = (
+            not record.foreign or limits.roll_back_others or record.ended_by is EndedBy.REQUEST
+        )
+        late = [one for one in self.seen.services if not record.is_back(one)]
+        if not (record.status is Status.ROLLING_BACK and allowed and late):
+            return False
+        since = max(poll.memory.began, poll.memory.rolled_back_at, *(s.primary.at for s in late))
+        twins = not limits.managed and any(one.runs_twice for one in late)
+        return self.now - since >= (_SHOWS_SECONDS if twins else LAG_SECONDS / 2)
+
+    def _is_complete(self, record: Record) -> bool:
+        """Whether ECS has ended the deployment too. Until its last old task has stopped, it would
+        look like a new one to the reconciler and to the next request."""
+        seen, poll = self.seen, self.poll
+        each = record.marking(seen.tasks, seen.services)
+        if any(one.outdated and one.may_retire for one in each):
+            return False
+        kept = {one.name for one in seen.services if poll.is_rollback and not record.is_back(one)}
+        if stuck := [one.name for one in each if one.outdated or one.name in kept]:
+            if self.now - poll.memory.progress_at >= LAG_SECONDS:
+                cause = f"ECS has not rolled back {', '.join(stuck)}"
+                self.poll = replace(poll, meaning=verdict.fault(verdict.HELD, cause))
+            return False
+        if unsettled(seen.services):
+            self.poll = replace(poll, waits_for="ECS is stopping the last old tasks.")
+            self._remember(progress_at=self.now)
+            return False
+        return True
+
+    def _end(self, record: Record, *, assess: bool) -> Decision:
+        """``assess``: somebody else has ended it, so the cause must be found."""
+        deployment = replace(record.deployment(), stages=self.poll.deployment.stages)
+        poll = replace(
+            self.poll, deployment=deployment, phase=_ENDS[record.status], due=(), rule=None
+        )
+        meaning = DeploymentAssessment(DeploymentDecision.SUCCEEDED)
+        if assess:
+            meaning = assess_deployment(poll, self.seen.facts.policy)
+        return Decision(replace(poll, meaning=meaning), self.state, Move(""))
+
+
+def place_of(pause: Pause) -> str:
+    """Say where a rolling deployment waits for this approval."""
+    return "before the first node" if pause is TRAFFIC else "after the first node"

@@ -1,0 +1,111 @@
+"""What can happen to a deployment. ``life`` says what follows from each."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.request.request import Request
+from quorumshift.domain.rules import Due
+from quorumshift.guard.decisions.services import Target
+
+
+@dataclass(frozen=True, slots=True)
+class Requested:
+    """An execution is ready to deploy, or to follow what ECS deploys."""
+
+    execution: str
+    """Its ARN."""
+    request: Request
+    revision: str
+    """ARN of what the first service gets."""
+    automatic: bool = False
+    """The reconciler has started it, and not the operator."""
+    irreversible: bool = False
+    """The request says so, and is known to change something."""
+    unfit: str = ""
+    due: Mapping[str, Due] = field(default_factory=dict)
+    firing: tuple[str, ...] = ()
+    """The alarms that fire now."""
+
+
+@dataclass(frozen=True, slots=True)
+class AtRest:
+    """The cluster was observed while no execution follows a deployment."""
+
+    facts: Facts
+    steady: bool = False
+    """All voters are healthy, and the same were ten minutes ago."""
+
+
+@dataclass(frozen=True, slots=True)
+class Unwatched:
+    """The watch after a deployment has made all its observations."""
+
+
+@dataclass(frozen=True, slots=True)
+class OfDeployment:
+    """An event that counts only while the deployment with this id is the newest."""
+
+    deployment: str
+
+
+@dataclass(frozen=True, slots=True)
+class Updated(OfDeployment):
+    """ECS has accepted our UpdateService for these services, forward or back."""
+
+    targets: Mapping[str, Target]
+    back: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Observed(OfDeployment):
+    """Its execution has read the services. ``shown``: the targets that were primary before."""
+
+    shown: Mapping[str, Target] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Completed(OfDeployment):
+    """Every node is replaced, and the cluster is whole."""
+
+
+@dataclass(frozen=True, slots=True)
+class Condemned(OfDeployment):
+    """It must not go on. ``urgent``: a hold would not last."""
+
+    why: str
+    urgent: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Stuck(OfDeployment):
+    """It can go neither on nor back. ``frozen``: only until a freeze ends."""
+
+    why: str
+    frozen: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Stopped(OfDeployment):
+    """The operator wants it rolled back. ``preempted``: for another deployment."""
+
+    preempted: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Straggling(OfDeployment):
+    """During its rollback, some services still head for another version than the good one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Orphaned(OfDeployment):
+    """Its execution has ended before it. ``succeeded``: it could only not store the end.
+    ``preempted``: another deployment waits to take its place."""
+
+    succeeded: bool = False
+    preempted: bool = False
+
+
+Event = Requested | AtRest | Unwatched | OfDeployment

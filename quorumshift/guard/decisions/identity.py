@@ -1,0 +1,83 @@
+"""Tells the guarded cluster from a second or an emptied one that answers in its place.
+
+Such a cluster looks healthy. Taking it for ours would release the tasks that have the data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole, Report
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.guard.decisions.services import ServiceTasks, why_twins
+
+_WHAT_NEXT = (
+    "Stop no locked task: it may have the data. If you have restored or rebuilt the cluster on "
+    "purpose, run `quorumshift resume --accept-cluster`."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """The cluster when it was last seen healthy. Without members, none is known."""
+
+    cluster: str = ""
+    """Its id; empty: the server has none."""
+    members: tuple[str, ...] = ()
+    """The Raft ids of its voters."""
+    log: tuple[int, ...] = ()
+    """How far its log was applied. Every later leader has these entries (dissertation, section
+    3.6.1). A server that counts the entries of each term anew has the term first."""
+
+
+def identity_of(facts: Facts) -> Identity | None:
+    """Return the identity of a healthy cluster; ``None``: it is not healthy."""
+    seen, healthy = facts.observation, facts.health.healthy
+    whole = facts.known and not seen.unsupported and len(healthy) >= facts.policy.minimum_voters
+    if not whole or seen.declared or (report := facts.leader.report) is None:
+        return None
+    members = tuple(sorted(str(node.raft_id) for node in seen.voters))
+    return Identity(report.cluster, members, _position(facts, report, report.applied_index))
+
+
+def recognised(facts: Facts, known: Identity, static: Sequence[ServiceTasks]) -> ClusterObservation:
+    """Return the observation. If it is or may be of another cluster, it is unsupported: then
+    nothing is changed, and it fails every health check. ``static``: the services of static
+    members."""
+    seen, twins = facts.observation, why_twins(static)
+    why = f"{twins}." if twins else _why_another(facts, known) or _why_no_vote(facts, static)
+    return replace(seen, unsupported=(why, *seen.unsupported)) if why else seen
+
+
+def _why_no_vote(facts: Facts, static: Sequence[ServiceTasks]) -> str:
+    """Nobody promotes a static member, so its restart would be waited for in vain."""
+    for node in facts.observation.nodes:
+        if node.role is RaftRole.LEARNER and node.report and node.report.learns:
+            for name in (one.name for one in static if node.task in one.tasks):
+                return (
+                    f"{node.address} is an observer or learner, and has no vote to guard. Leave "
+                    f"its service {name} out of cluster.services, or make it a voter."
+                )
+    return ""
+
+
+def _why_another(facts: Facts, known: Identity) -> str:
+    leader = facts.health.leader
+    if not (known.members and leader and leader.report) or facts.observation.declared:
+        return ""
+    report, members = leader.report, {node.raft_id for node in facts.observation.voters}
+    has_id = bool(known.cluster and report.cluster)
+    if has_id and report.cluster != known.cluster:
+        why = f"its id is {report.cluster}, not {known.cluster}"
+    elif not has_id and members.isdisjoint(known.members):
+        why = "it has none of its members"
+    elif (0, 0) < _position(facts, report, report.last_index) < known.log:  # 0: not reported
+        why = "its log is shorter than that one's was, so it is a second or an emptied cluster"
+    else:
+        return ""
+    return f"The cluster that {leader.address} leads is not the guarded one: {why}. {_WHAT_NEXT}"
+
+
+def _position(facts: Facts, report: Report, index: int) -> tuple[int, ...]:
+    return (report.term if facts.capabilities.index_restarts_each_term else 0, index)

@@ -1,0 +1,486 @@
+"""The life of a deployment: the stored state and one event go in, and the next state comes out.
+
+::
+
+    Requested ─→ running ─ Completed ─→ succeeded
+                    │ Condemned, Stopped, Orphaned, or ECS's own rollback
+                    ├─→ rolling back ─ Completed ─→ rolled back
+                    │       │ Stuck
+                    ├───────┴─→ held ─ Stopped, or Condemned as urgent ─→ rolling back
+                    └─ a later deployment ─→ superseded
+
+To resume a hold is to request the next deployment. Only ``succeeded`` changes the good version, so
+every rollback aims at the same one, however many deployments have come in between.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.domain.request.request import PREVIOUS, REPLACE
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions import watch
+from quorumshift.guard.decisions.events import (
+    AtRest,
+    Completed,
+    Condemned,
+    Event,
+    Observed,
+    OfDeployment,
+    Orphaned,
+    Requested,
+    Stopped,
+    Straggling,
+    Stuck,
+    Unwatched,
+    Updated,
+)
+from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status, id_for
+from quorumshift.guard.decisions.services import (
+    Services,
+    ServiceState,
+    Target,
+    primaries,
+    unsettled,
+)
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.versions import OneWay, differ
+
+ORPHANED = "its execution has ended before it"
+
+
+@dataclass(frozen=True, slots=True)
+class Situation:
+    """What ECS shows when an event happens, and the keys that matter."""
+
+    services: Services
+    now: float
+    static: bool = False
+    roll_back_others: bool | None = None
+    one_way: OneWay | None = None
+    image_gone: str = ""
+    """Why an image of the good version cannot be pulled."""
+
+    @property
+    def has_twins(self) -> bool:
+        """Whether a static node may be running twice."""
+        return self.static and any(one.runs_twice for one in self.services)
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """What to store, and what to do afterwards."""
+
+    state: State
+    rolls_back: bool = False
+    """The services must be sent back to the good version."""
+    refusal: str = ""
+    """Why a request or a stop has changed nothing."""
+
+
+def advance(state: State, event: Event, at: Situation) -> Outcome:
+    """Return what follows from an event. A function that is retried may send it again."""
+    state = state.knowing(at.services)
+    if (record := state.record) and not record.is_finished:
+        state = replace(state, record=(record := _noting_versions(record, at)))
+    if isinstance(event, Requested):
+        return _requested(state, event, at)
+    if isinstance(event, AtRest):
+        return Outcome(_at_rest(state, event, at))
+    if isinstance(event, Unwatched):
+        return Outcome(state if state.has_failed_late else replace(state, watch=None))
+    if record and record.id == event.deployment:
+        return _of_deployment(state, record, event, at)
+    return Outcome(state)
+
+
+def _of_deployment(state: State, record: Record, event: OfDeployment, at: Situation) -> Outcome:
+    unended = record.is_open or record.holds(at.services)
+    match event:
+        case Updated(back=False):
+            record = replace(record, targets={**record.targets, **event.targets})
+        case Updated():
+            before = {**record.before, **{n: one.revision for n, one in event.targets.items()}}
+            record = replace(record, before=before, back={**record.back, **event.targets})
+        case Observed():
+            record = _following(state, record, event, at)
+        case Completed() if record.is_open:
+            return Outcome(_completed(state, record, at))
+        case Condemned() if record.is_open or (unended and event.urgent):
+            return _condemned(state, _following(state, record, Observed(record.id), at), event, at)
+        case Stuck() if record.is_open:
+            record = _held(record, at, event.why, frozen=event.frozen)
+        case Stopped() if unended:
+            return _stopped(state, record, event, at)
+        case Straggling() if record.status is Status.ROLLING_BACK:
+            return _roll_back_or_hold(state, record, at)
+        case Orphaned() if record.is_open:
+            return _orphaned(state, record, event, at)
+    return _with(state, record)
+
+
+def _with(state: State, record: Record) -> Outcome:
+    return Outcome(replace(state, record=record))
+
+
+# Begin, and resume
+
+
+def _requested(state: State, event: Requested, at: Situation) -> Outcome:
+    last, request = state.record, event.request
+    if last and last.id == id_for(event.execution):
+        return Outcome(state)
+    if refusal := _why_refused(last, event, at):
+        return Outcome(state, refusal=refusal)
+    changed = state.changed(at.services)
+    unfinished = last if last and changed and not last.is_finished else None
+    record = _first_draft(state, event, at)
+    if unfinished:
+        record = _taking_over(record, unfinished, event, at)
+    if request.follow:
+        targets = {name: one for name, one in changed.items() if one.id not in record.bad}
+        record = replace(record, targets=targets)
+    # ECS may have rolled back before we came, and may even be done with that.
+    shown = any(one.primary.revision == event.revision for one in at.services)
+    vanished = request.follow and not (shown or any(map(state.asks_for_tag, at.services)))
+    if request.follow and _restores(state, record, unfinished, at, vanished=bool(vanished)):
+        mark = replace(record.mark, irreversible=False, approve=())
+        record = replace(record, mark=mark, ungated=True, bakes=False, irreversible=False)
+    elif vanished:
+        record = _superseded(record, "a later deployment")
+    if record.reverts(at.services) and request.follow:
+        record = replace(record, bakes=False, mark=replace(record.mark, irreversible=False))
+    if _blames_predecessor(state, record, unfinished, at):
+        record = replace(record, excused=(*event.firing, *record.excused))
+    pins = state.pins if request.follow else {}
+    return Outcome(replace(state, record=_noting_versions(record, at), pins=pins))
+
+
+def _why_refused(last: Record | None, event: Requested, at: Situation) -> str:
+    """A held deployment may be superseded by any request, one without an execution by
+    ``replace``. A restart supersedes nothing: it would take the other services in, unchecked."""
+    request, moving = event.request, unsettled(at.services)
+    is_held = bool(last and last.holds(at.services))
+    supersedes = request.follow or (
+        not request.restart and (is_held or request.when_busy == REPLACE)
+    )
+    then = "Wait until it has ended, or stop it, then deploy again"
+    if last and last.is_open and not event.automatic:
+        return f"deployment {last.id} is under way. {then}"
+    if moving and not supersedes:
+        return f"ECS is deploying {and_list(sorted(moving))}. {then}"
+    goes_back = request.as_served or request.task_definition == PREVIOUS
+    if last and is_held and goes_back and last.converted:
+        return f"{why_no_way_back(last, at)}. Next: {last.ways_out()}"
+    return ""
+
+
+def _first_draft(state: State, event: Requested, at: Situation) -> Record:
+    request, first = event.request, at.services[0]
+    good = {one.name: state.good[one.name] for one in at.services}
+    goes_back = request.goes_back or request.as_served
+    return Record(
+        id=id_for(event.execution),
+        mark=mark_for(
+            event.execution,
+            first.primary.revision if request.follow or request.restart else event.revision,
+            good[first.name].revision,
+            irreversible=event.irreversible,
+            approve=request.approval,
+            was=good[first.name].digest_of_tag,
+        ),
+        began=at.now,
+        before={name: one.revision for name, one in good.items()},
+        foreign=bool(request.follow),
+        ungated=request.ignore_alarms,
+        ignores_freeze=bool(request.override_freeze) or request.goes_back,
+        bakes=not goes_back,
+        unfit=event.unfit,
+        unproven=tuple(one.deployment for one in good.values() if state.has_failed_late),
+        restarts=request.restart or "",
+        due=event.due,
+        versions=good,
+        earlier=state.keys_of_earlier(),
+        irreversible=request.irreversible and not goes_back,
+        after=state.record.id if state.record else "",
+    )
+
+
+def _taking_over(record: Record, last: Record, event: Requested, at: Situation) -> Record:
+    """Return the record with what an unfinished deployment has left. Only the operator may go on
+    with a bad version. A service that has finished with it must prove it again."""
+    listed = {one.id for service in at.services for one in (*service.replaced, service.primary)}
+    settled = {one.primary.id for one in at.services if not one.replaced}
+    failed = (task.task for one in at.services for task in one.failures(one.primary.id))
+    resumes = record.foreign and not event.automatic
+    return replace(
+        record,
+        bad=tuple(one for one in last.bad if event.automatic and one not in settled),
+        resumed=not event.automatic,
+        excused=tuple(failed) if resumes else (),
+        unproven=(*record.unproven, *(one for one in last.suspects if one in listed)),
+        tried=last.tried,
+        back=last.back,
+        converted=last.converted,
+    )
+
+
+def _restores(
+    state: State, record: Record, last: Record | None, at: Situation, *, vanished: bool
+) -> bool:
+    """Whether somebody's deployments only bring the good version back after an unfinished one."""
+    targets = [one for one in at.services if one.name in record.targets]
+    if any(map(state.asks_for_tag, targets)):
+        return False
+    left = {
+        one.name: task.version
+        for one in targets
+        for task in one.tasks
+        if task.version.deployment in {each.id for each in one.replaced}
+        if record.good(one.name).differs(task.version) or one.why_failed(task.version.deployment)
+    }
+    knowing = replace(record, tried={**record.tried, **left})
+    after_bad = bool(last and last.bad and targets)
+    return (after_bad or bool(left) or vanished) and all(map(knowing.is_back, targets))
+
+
+def _blames_predecessor(state: State, record: Record, last: Record | None, at: Situation) -> bool:
+    """Whether the alarms that fire now are the fault of the version that is being replaced. After
+    a deployment that was merely superseded they may be this one's."""
+    if last and not last.frozen and (last.ended_by or last.bad or last.excused):
+        return True
+    # The same tag may name an earlier image again. That shows only once a task has pulled it.
+    targets = [one for one in at.services if one.name in record.targets]
+    new = {one.name: one.version for one in targets}
+    unknown = new and not (differ(new, record.versions) or any(v.is_complete for v in new.values()))
+    reverts = record.reverts(at.services) or bool(unknown and record.earlier)
+    return state.has_failed_late or (record.foreign and reverts)
+
+
+# Follow ECS
+
+
+def _noting_versions(record: Record, at: Situation) -> Record:
+    """Return the record with what its tasks have shown: their digests, and whether they have made
+    a change that goes one way."""
+    for service in at.services:
+        name, version = service.name, service.version
+        target, known = record.targets.get(name), record.tried.get(name)
+        if record.restores or not (target and target.id == version.deployment):
+            continue
+        if version.is_complete or not (known and known.deployment == version.deployment):
+            record = replace(record, tried={**record.tried, name: version})
+        if _is_irreversible(record, service, at):
+            record = replace(record, mark=replace(record.mark, irreversible=True))
+        if converts(record, service, at) and any(one.started for one in service.current):
+            record = replace(record, converted=record.converted or name)
+    return record
+
+
+def _is_irreversible(record: Record, service: ServiceState, at: Situation) -> bool:
+    good, version = record.good(service.name), service.version
+    is_new = good.differs(version) and not record.is_earlier(version)
+    return is_new and (record.irreversible or bool(at.one_way and at.one_way.covers(good, version)))
+
+
+def converts(record: Record, service: ServiceState, at: Situation) -> bool:
+    """Whether this service's node cannot go back once it has started in the new version. A managed
+    member starts on an empty folder, so only a static one has data to convert."""
+    early = record.irreversible or bool(at.one_way and at.one_way.at_first_start)
+    return (
+        early and at.static and service.version.keeps_data and _is_irreversible(record, service, at)
+    )
+
+
+def _converted(record: Record, at: Situation) -> str:
+    """The service whose volume the new version has opened, or may before ECS heeds a rollback."""
+
+    def is_starting(service: ServiceState) -> bool:
+        if any(one.failure for one in service.current):  # as when the image cannot be pulled
+            return False
+        return bool(service.current) or not any(one.wanted for one in service.tasks)
+
+    starting = (one.name for one in at.services if converts(record, one, at) and is_starting(one))
+    return record.converted or next(starting, "")
+
+
+def _following(state: State, record: Record, event: Observed, at: Situation) -> Record:
+    """Return the record after what ECS has done meanwhile: it takes in services that were updated
+    late, and notices a rollback or a second deployment."""
+    if record.status is Status.ROLLING_BACK:
+        return _following_back(state, record, at)
+    if record.status is not Status.RUNNING:
+        return record
+    changed = state.changed(at.services)
+    late = {name: one for name, one in changed.items() if one.id not in record.bad}
+    if record.foreign and late and not record.targets:  # it was started for other deployments
+        return _superseded(record, late[min(late)].name)
+    if record.restarts and (others := late.keys() - {record.restarts}):
+        return _superseded(record, late[min(others)].name)  # no alarm would guard them here
+    record = replace(record, targets={**late, **record.targets, **event.shown})
+    for service in at.services:
+        target = record.targets.get(service.name)
+        if target is None or service.primary.id == target.id:
+            continue
+        is_old = at.now - max(record.began, target.at) >= LAG_SECONDS
+        if service.name in event.shown or service.has_known(target) or is_old:
+            return _overtaken(record, service, target, at)
+    return _noting_versions(record, at)
+
+
+def _overtaken(record: Record, service: ServiceState, target: Target, at: Situation) -> Record:
+    """Return the record after a service has got another primary deployment than ``target``."""
+    primary, good = service.primary, record.good(service.name)
+    failed, tried = service.why_failed(target.id), record.tried.get(service.name)
+    was_new = not good.is_same(tried) if tried else target.revision != good.revision
+    by_ecs = primary.at < target.at or (failed and not good.differs(service.version))
+    if not (by_ecs or (was_new and record.is_back(service))):
+        return _superseded(record, primary.name)
+    why = f"the service {service.name} was rolled back: {failed or 'by ECS or its owner'}"
+    return rolling_back(replace(record, ended_by=EndedBy.ENGINE, message=why), at.services)
+
+
+def _following_back(state: State, record: Record, at: Situation) -> Record:
+    for service in at.services:
+        if state.asks_for_tag(service) or _supersedes_rollback(record, service):
+            return _superseded(record, service.primary.name)
+    arrived = {one.name: one.primary for one in at.services if record.is_back(one)}
+    return replace(record, back={**record.back, **arrived})
+
+
+def _supersedes_rollback(record: Record, service: ServiceState) -> bool:
+    """Whether somebody deploys another version during the rollback. The bad one again is none: a
+    tool may update its services one after the other."""
+    name, primary, version = service.name, service.primary, service.version
+    target, ours, tried = record.targets.get(name), record.back.get(name), record.tried.get(name)
+    if not (target and primary.at > target.at) or primary.id in record.bad:
+        return False
+    if record.is_back(service) or (ours and ours.id == primary.id):
+        return False
+    if primary.revision != target.revision and record.good(name).differs(version):
+        return True
+    return bool(ours and primary.at > ours.at) and not (tried and tried.is_same(version))
+
+
+def _superseded(record: Record, by: str) -> Record:
+    return replace(record, status=Status.SUPERSEDED, message=by)
+
+
+# Roll back, or hold
+
+
+def _condemned(state: State, record: Record, event: Condemned, at: Situation) -> Outcome:
+    if record.status is Status.SUPERSEDED:
+        return _with(state, record)
+    others, turned = at.roll_back_others, record.status is Status.ROLLING_BACK
+    if turned and record.foreign and not others and not why_no_way_back(record, at):
+        # The way back is ECS's or its owner's, and is believed until a task shows otherwise.
+        turning = (one for one in at.services if one.primary.id not in record.bad)
+        back = {one.name: one.primary for one in turning}
+        return _with(state, replace(record, back={**back, **record.back}))
+    record = replace(record, ended_by=record.ended_by or EndedBy.CHECK, message=event.why)
+    allowed = not record.foreign or others or (event.urgent and others is None)
+    needed = at.has_twins or (event.urgent and not record.restores)
+    if allowed and (record.has_way_back(at.services) or needed or turned):
+        return _roll_back_or_hold(state, record, at)
+    return _with(state, _held(record, at, event.why))
+
+
+def _stopped(state: State, record: Record, event: Stopped, at: Situation) -> Outcome:
+    if (why := why_no_way_back(record, at)) and not event.preempted:
+        return Outcome(state, refusal=why)
+    record = replace(record, ended_by=EndedBy.REQUEST, message="it was stopped")
+    return _roll_back_or_hold(state, record, at)
+
+
+def _orphaned(state: State, record: Record, event: Orphaned, at: Situation) -> Outcome:
+    now = {one.name: one.primary.id for one in at.services}
+    turned = any(now.get(name) != one.id for name, one in record.targets.items())
+    moving, back = unsettled(at.services), record.status is Status.ROLLING_BACK
+    if back and not moving and all(map(record.is_back, at.services)):
+        return Outcome(_completed(state, record, at))
+    if event.succeeded and not (back or turned or moving):
+        return Outcome(_completed(state, record, at))
+    if event.preempted and moving:
+        return _with(state, _held(record, at, ORPHANED))
+    if back or turned or not moving:
+        return _with(state, _superseded(record, "a later execution"))
+    return _condemned(state, record, Condemned(record.id, ORPHANED), at)
+
+
+def why_no_way_back(record: Record, at: Situation) -> str:
+    """Say why a rollback would give up a node for one that cannot start; empty: it would not."""
+    if converted := _converted(record, at):
+        return (
+            f"the new version has opened the volume of {converted}, and the old one must not run "
+            "on it again"
+        )
+    if record.is_final(at.services):
+        return "it is irreversible, and the last old node has left"
+    return at.image_gone
+
+
+def _roll_back_or_hold(state: State, record: Record, at: Situation) -> Outcome:
+    if why := why_no_way_back(record, at):
+        said = f"{record.message.rstrip('. ')}. It is not rolled back, because {why}"
+        record = replace(record, converted=_converted(record, at), image_gone=bool(at.image_gone))
+        return _with(state, _held(record, at, said))
+    astray = [one for one in at.services if not record.is_back(one)]
+    back = {name: one for name, one in record.back.items() if name not in {s.name for s in astray}}
+    bad = (*record.bad, *(one.primary.id for one in astray))
+    record = rolling_back(replace(record, bad=bad, back=back, image_gone=False), at.services)
+    return Outcome(replace(state, record=record, pins={}), rolls_back=True)
+
+
+def rolling_back(record: Record, services: Services) -> Record:
+    """Return the record by which only the good version gets another node. Its targets are bad,
+    except those that their owner has sent back already while others had a new version."""
+    changes = any(record.good(name).differs(one) for name, one in record.tried.items())
+    back = {one.primary.id for one in services if changes and record.is_back(one)}
+    bad = dict.fromkeys((*record.bad, *(one.id for one in record.targets.values())))
+    return replace(record, status=Status.ROLLING_BACK, bad=tuple(o for o in bad if o not in back))
+
+
+def _held(record: Record, at: Situation, why: str, *, frozen: bool = False) -> Record:
+    """Return the record by which no further node is replaced."""
+    own = {one.id for one in record.targets.values() if not record.restores}
+    bad = (s.primary.id for s in at.services if s.primary.id in own or not record.is_back(s))
+    moving = {one.id for one in unsettled(at.services).values()}
+    return replace(
+        record,
+        status=Status.HELD,
+        message=why,
+        held_at=primaries(at.services),
+        bad=tuple(sorted({*record.bad, *(() if frozen else bad)} & moving)),
+        frozen=frozen,
+    )
+
+
+# End
+
+
+def _completed(state: State, record: Record, at: Situation) -> State:
+    done = Status.SUCCEEDED if record.status is Status.RUNNING else Status.ROLLED_BACK
+    is_new = differ({one.name: one.version for one in at.services}, state.good)
+    watches = done is Status.SUCCEEDED and is_new and not record.reverts(at.services)
+    state = replace(state.having_good(at.services), record=replace(record, status=done))
+    if watches:
+        voters = tuple(task.arn for one in at.services for task in one.current if task.wanted)
+        until = at.now + watch.WATCH_SECONDS
+        state = replace(
+            state, watch=watch.Watch(record.id, until, record.mark.irreversible, voters)
+        )
+    return state.knowing(at.services)
+
+
+def _at_rest(state: State, event: AtRest, at: Situation) -> State:
+    """A held version that has reached every node, and runs steadily, is what works now."""
+    record, services = state.record, at.services
+    if record and record.is_open:
+        return state
+    everywhere = record and record.holds(services) and not record.holds_mixed(services)
+    if not state.changed(services) or (everywhere and event.steady):
+        state = state.having_good(services)
+    return replace(state, watch=state.watch and watch.observed(state.watch, event.facts, services))

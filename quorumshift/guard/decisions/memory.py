@@ -1,0 +1,211 @@
+"""What the decision takes, and what one poll passes to the next. Times are epoch seconds."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from quorumshift.domain.data import from_json, table
+from quorumshift.domain.deployment.poll import (
+    DeploymentAssessment,
+    DeploymentDecision,
+    NodeByNodeObservation,
+)
+from quorumshift.domain.deployment.progress import (
+    Alarm,
+    Deployment,
+    HookResult,
+    Progress,
+)
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rules import DueNode, Phase, Rule
+from quorumshift.guard.decisions.cache import Cache
+from quorumshift.guard.decisions.copies import Compared
+from quorumshift.guard.decisions.record import Record
+from quorumshift.guard.decisions.services import ServiceState, ServiceTasks, Target
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.versions import OneWay
+
+MOST_ITEMS = 100
+"""How many steps and failed tasks an execution keeps."""
+_RESULTS = ("stop", "observation", "deployment")
+"""Where the states leave a cache, the last one first."""
+WAIT = DeploymentAssessment(DeploymentDecision.WAIT)
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """The keys of the configuration that the decision needs, besides the policy."""
+
+    managed: bool
+    """Whether we change the members."""
+    node_seconds: int
+    bake_seconds: int
+    roll_back_others: bool | None
+    compares: bool = False
+    """Whether the server kind can compare its members' copies."""
+    requests: frozenset[StepKind] = frozenset()
+    """See ``drains``."""
+    one_way: OneWay | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """Everything that was read for one decision."""
+
+    facts: Facts
+    services: tuple[ServiceState, ...]
+    tasks: tuple[ServiceTasks, ...]
+    """Of each service."""
+    state: State
+    """With the record of the execution which asks. Without an execution, with the newest."""
+    missing: tuple[str, ...] = ()
+    """The configured services that are gone."""
+    later: str = ""
+    """The id of a record that began after the execution's."""
+    alarms: tuple[Alarm, ...] = ()
+    checks: tuple[HookResult, ...] = ()
+    frozen: str = ""
+    """Why nothing new is deployed now."""
+
+    @property
+    def record(self) -> Record | None:
+        """That of ``state``."""
+        return self.state.record
+
+    @property
+    def at(self) -> float:
+        """When the nodes were asked."""
+        return self.facts.observation.at
+
+
+@dataclass(frozen=True, slots=True)
+class DoneStep:
+    """A step that Raft or ECS accepted."""
+
+    at: float
+    kind: StepKind
+    address: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Bake:
+    """The first new voter. ``term``: in which it has led. ``setbacks``: how often it had to begin
+    again. ``done``: it has proven its version."""
+
+    task: str
+    since: float
+    term: int | None = None
+    setbacks: int = 0
+    done: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Trouble:
+    """For how many ``seconds`` a new voter was seen unhealthy, the last time ``at``."""
+
+    seconds: float = 0.0
+    observations: int = 0
+    at: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class Memory:
+    """What earlier observations have shown."""
+
+    began: float
+    targets: Mapping[str, Target] = field(default_factory=dict)
+    """Service → its deployment, once that was seen as the primary one."""
+    voters: tuple[str, ...] = ()
+    """The tasks of the healthy voters."""
+    steady_since: float = 0.0
+    """Since when these are the same, and no election has surprised us."""
+    left: int = -1
+    """How many tasks are outdated; -1: they were not counted yet."""
+    progress_at: float = 0.0
+    """When that number last changed, or a bake, an approval or a freeze was last awaited."""
+    checked: tuple[str, ...] = ()
+    """The new voters' tasks that have been checked."""
+    fault: DeploymentAssessment | None = None
+    """Why the version is bad. It stays, so an alarm that clears does not open the gate."""
+    fault_at: float = 0.0
+    notified: tuple[str, ...] = ()
+    sole_copies: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Raft id → what only this member had when it last answered."""
+    voted: Mapping[str, float] = field(default_factory=dict)
+    """Task → when it was first seen as a healthy voter."""
+    bake: Bake | None = None
+    baked: tuple[str, ...] = ()
+    """What the finished bakes have proven; see ``baking``."""
+    failed_before: tuple[str, ...] | None = None
+    """The tasks that had failed when the rollback began."""
+    troubles: Mapping[str, Trouble] = field(default_factory=dict)
+    """By task."""
+    leader: str = ""
+    """The leader's task."""
+    term: int = 0
+    elections: tuple[float, ...] = ()
+    """When those were seen that neither a step nor a lost leader explains."""
+    earlier_alarms: tuple[str, ...] | None = None
+    """The cluster's own alarms from before the new version had a member."""
+    unsupported_since: float | None = None
+    copies: Compared | None = None
+    rolled_back_at: float = 0.0
+    """When the rollback last took in further services."""
+
+
+@dataclass(frozen=True, slots=True)
+class Poll(NodeByNodeObservation):
+    """The stored state of an execution, which every view prints."""
+
+    memory: Memory = field(default_factory=lambda: Memory(0.0))
+    steps: tuple[DoneStep, ...] = ()
+    phase: Phase = Phase.REPLACING
+    waits_for: str = ""
+    """What must happen before the next step, as a sentence."""
+    rule: Rule | None = None
+    """The rule that holds the next node."""
+    due: tuple[DueNode, ...] = ()
+    """In the order of their turns."""
+    health: str = ""
+    """How many voters are healthy, and which are down, as sentences."""
+    healthy: tuple[str, ...] | None = None
+    """The tasks of the healthy voters."""
+    cache: Cache | None = None
+
+    @classmethod
+    def first(cls, deployment: str, now: float, deadline: int, phase: Phase) -> Poll:
+        """Return what the first poll starts from. ``deployment``: its id."""
+        running = Deployment(deployment, Progress.RUNNING)
+        return cls(
+            now,
+            0,
+            deadline,
+            running,
+            memory=Memory(now, steady_since=now, progress_at=now),
+            phase=phase,
+        )
+
+    @classmethod
+    def without_execution(cls, now: float) -> Poll:
+        """Return what a reconciler starts from."""
+        return cls.first("", now, 0, Phase.ENDED)
+
+    def taking(self, result: Mapping[str, Any]) -> Poll:
+        """Return a first poll with the cache that the state before it has left in its result."""
+        cache = result.get("cache")
+        return replace(self, cache=from_json(Cache, cache)) if cache else self
+
+    @property
+    def is_rollback(self) -> bool:
+        """Whether it follows the way back."""
+        return self.phase is Phase.ROLLING_BACK
+
+
+def last_cache(data: Mapping[str, Any]) -> Cache | None:
+    """Return the newest cache in an execution's data."""
+    results = (table(table(data, "rollback"), "poll"), *(table(data, key) for key in _RESULTS))
+    return next((from_json(Cache, one["cache"]) for one in results if one.get("cache")), None)

@@ -1,0 +1,613 @@
+"""Decides which nodes are due, which rule holds each, and what the next step is.
+
+ECS stops an outdated task as soon as it has no lock. So the order of the releases is the order of
+the update, and a rollback is only an update towards another primary deployment.
+
+:func:`next_move` keeps no state. It takes the first of these that applies:
+
+1. If AWS is stopping a majority that still answers, move those votes.
+2. Keep the locks in order: release those of non-members, and lock every voter that answers.
+3. Finish the change of members that has begun, or undo it if the gate says so.
+4. Begin with the first due node, unless a rule holds it.
+
+A node is replaced in one of two ways. *Swap*: another task runs beside it, gets a vote, and then
+the old member is removed and released. *Restart*: the old task is released first, and the cluster
+is one voter short until its successor votes. A static membership always restarts.
+
+Where the Raft promotes new nodes by itself, nobody can hold back or undo a vote. ECS's percentages
+limit the new voters, a gate holds back only the old member's removal, and a dead member is removed
+first of all: a version that keeps crashing would add one after the other.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from quorumshift.domain.cluster.copies import damaged_members, kept_by_alarm
+from quorumshift.domain.cluster.health import readiness_text
+from quorumshift.domain.cluster.observation import Colour, Node, RaftRole, quorum
+from quorumshift.domain.cluster.replacement import leaving_node
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.goal import choose_voters
+from quorumshift.domain.handover.locks import is_ours, is_pinned, lock_step
+from quorumshift.domain.handover.planner import plan, urgent_step
+from quorumshift.domain.handover.steps import Goal, PlanDecision, Step, StepKind
+from quorumshift.domain.rules import Due, DueNode, Gate, Rule
+from quorumshift.domain.text import and_list, comma_list
+from quorumshift.guard.decisions.services import ServiceTasks
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """A step, or what to wait for."""
+
+    reason: str
+    step: Step | None = None
+    shared: bool = False
+    """The step is safe beside any other actor."""
+    at_rest: bool = False
+    """No change of members is under way, and every voter that can be locked is locked."""
+    whole: bool = False
+    """At rest, and all wanted voters are healthy."""
+    pending: bool = True
+    """A step may follow that no event of ECS announces."""
+    due: tuple[DueNode, ...] = ()
+    """In the order of their turns."""
+    rule: Rule | None = None
+    """The rule that holds the step of the first due node."""
+    compare: bool = False
+    """The members' copies must be compared first."""
+
+
+def next_move(
+    facts: Facts,
+    services: Sequence[ServiceTasks],
+    gate: Gate | None,
+    *,
+    managed: bool,
+    odd: Collection[str] = (),
+    proving: Collection[str] = (),
+) -> Move:
+    """Return what to do now. ``managed``: we change the members. ``odd``: the Raft ids whose copy a
+    majority has outvoted. ``proving``: the tasks of a version before the end of its bake. Never
+    raises."""
+    cluster = _Cluster(facts, services, gate, managed, odd, proving)
+    return replace(cluster.move(), due=cluster.due_nodes())
+
+
+def may_lead_first(facts: Facts) -> bool:
+    """Whether the first node of a new version may lead the old ones, and hand back to them."""
+    return facts.capabilities.leadership_transfer and facts.capabilities.newer_may_lead
+
+
+def health_text(facts: Facts, services: Sequence[ServiceTasks]) -> str:
+    """Say how many voters are healthy, how many more may fail, and which nodes are down."""
+    seen, healthy = facts.observation, facts.health.healthy
+    if not facts.known or seen.unsupported:
+        return facts.verdict.sentence
+    if seen.declared:
+        return readiness_text(seen, facts.health)
+    spare = len(healthy) - quorum(len(seen.voters))
+    total = max(len(seen.voters), seen.desired_voters)
+    text = f"{len(healthy)} of {total} voters are healthy: tolerance is {max(0, spare)}."
+    down = [f"{address} {why}" for address, why in sorted(facts.health.complaints.items())]
+    if len(services) > 1:
+        up = {node.task for node in healthy}
+        tasks = {node.task: f" ({node.address})" for node in seen.nodes}
+        short = (one for one in services if not one.tasks & up)
+        down = [f"{one.name}{tasks.get(min(one.tasks, default=''), '')} is down" for one in short]
+    return f"{text} {and_list(down)}." if down else text
+
+
+class _Cluster:
+    def __init__(
+        self,
+        facts: Facts,
+        services: Sequence[ServiceTasks],
+        gate: Gate | None,
+        managed: bool,
+        odd: Collection[str],
+        proving: Collection[str],
+    ) -> None:
+        self.facts, self.services, self.gate, self.managed = facts, services, gate, managed
+        self.seen = seen = facts.observation
+        self.odd, self.alarmed, self.proving = odd, damaged_members(seen), proving
+        self.known = facts.known and not seen.unsupported
+        self.automatic = managed and facts.capabilities.automatic_promotion
+        self.homes = {task: service for service in services for task in service.tasks}
+        self.tasks = [node for node in seen.nodes if node.task]
+        self.live = [node for node in seen.voters if node.task]
+        self.healthy = [node for node in self.live if node in facts.health.healthy]
+        self.learners = [
+            n for n in self.tasks if n.role is RaftRole.LEARNER and self._is_current(n)
+        ]
+        # `replace` has added a task, and that one takes the place of the node that leaves.
+        desired = min(seen.desired, seen.replacement.tasks) if seen.replacement else seen.desired
+        wanted = min(seen.desired_voters, facts.policy.wanted_voters(desired) or desired)
+        self.wanted = max(wanted, min(facts.policy.minimum_voters, len(seen.voters)))
+        self.surplus = len(self.live) > self.wanted
+        # One service may lose its voter while another has two. The total then looks right.
+        gaps = [service.desired - self._voters_of(service) for service in services] or [0]
+        self.short = len(self.live) < self.wanted or min(gaps) < 0 < max(gaps)
+        self.whole = len(self.healthy) == len(seen.voters) and not (self.short or seen.incomplete)
+
+    def move(self) -> Move:
+        if not self.known:
+            why = " ".join((*self.seen.unsupported, *self.facts.problems))
+            waits = Move(why or self.facts.health.why_leaderless, pending=bool(self.tasks))
+            return _share(self._lock()) or waits
+        if removal := _do(self._save_quorum()) or _share(self._remove_dead()):
+            return removal
+        victim = self.victim
+        leaving = victim if victim and self._stops_as_voter(victim) else None
+        if locking := _do(self._release_non_members()) or _share(self._lock(but=leaving)):
+            return locking
+        if leaving:
+            return self._stop(leaving)
+        change = self._follow_promotions if self.automatic else self._change_members
+        if changing := (self.managed and change(victim)) or _do(self._transfer_for_gate()):
+            return changing
+        return Move(self._awaited(), at_rest=True, whole=self.whole, pending=self._is_pending())
+
+    # Which nodes are due, and in which order
+
+    @cached_property
+    def due(self) -> dict[str, Due]:
+        """Address → why that node is due."""
+        outdated = [
+            n for n in (self.live if self.managed else self.tasks) if not self._is_current(n)
+        ]
+        if any(one.outdated for one in self.services) or not self.managed:
+            return {node.address: self._reason(node, Due.OUTDATED) for node in outdated}
+        unwanted = (node for node in self.live if node.address not in self._chosen)
+        return {
+            node.address: Due.ASKED_FOR if node.leaving else self._reason(node, Due.SURPLUS)
+            for node in unwanted
+        }
+
+    def _reason(self, node: Node, otherwise: Due) -> Due:
+        if self.known and node not in self.healthy:
+            return Due.UNHEALTHY
+        return self._service(node).due.get(str(node.task), otherwise)
+
+    @cached_property
+    def _chosen(self) -> frozenset[str]:
+        """The current nodes that should vote."""
+        chosen: list[str] = []
+        for service in self.services:
+            its = [n for n in self.tasks if n.task in service.current and not n.other_cluster]
+            size = self.wanted if len(self.services) == 1 else max(1, service.desired)
+            chosen += choose_voters((n for n in its if not n.leaving), size, self.seen.at)
+        return frozenset(chosen)
+
+    @cached_property
+    def queue(self) -> list[Node]:
+        """The due nodes, in the order of their turns."""
+        return sorted((node for node in self.tasks if node.address in self.due), key=self._turn)
+
+    def _turn(self, node: Node) -> tuple[object, ...]:
+        service = self._service(node)
+        begun = self._voters_of(service) > service.desired or any(
+            self._service(one) is service for one in self.learners
+        )
+        return (
+            not service.may_retire or is_pinned(node, self.seen.at),
+            node in self.healthy,
+            node.report is not None,  # the quorum may need one that only lags
+            not begun,
+            self._is_locked(node),  # ECS may be stopping one that is not
+            node.raft_id not in self.alarmed,
+            node.raft_id not in self.odd,
+            node.task not in service.unproven,
+            service.due.get(str(node.task)) is not Due.DRAINING,  # it may end at any time
+            bool(node.report and node.report.cannot_leave),
+            -self._on_instance(node),
+            -self._crowd[node.zone],  # a new voter takes the place of the old one in its zone
+            node is self.facts.health.leader,
+            node.address,
+        )
+
+    @cached_property
+    def _crowd(self) -> Counter[str]:
+        """Zone → its voters, with the next new one if that can be in this zone."""
+        spares = [] if self.surplus else [n for one in self.services for n in self._spares(one)]
+        coming = {node.zone for node in self.learners or spares}
+        return Counter([*(node.zone for node in self.live), *coming])
+
+    def _on_instance(self, node: Node) -> int:
+        """How many other voters and learners end with its instance."""
+        others = (one for one in (*self.live, *self.learners) if one is not node)
+        return sum(one.instance == node.instance for one in others) if node.instance else 0
+
+    # The rules
+
+    @cached_property
+    def victim(self) -> Node | None:
+        """The due node whose turn it is, or whose swap has begun."""
+        return next((node for node in self.queue[:1] if not self._rule_for(node)), None)
+
+    def _rule_for(self, node: Node) -> Rule | None:
+        """The first rule that holds a due node."""
+        rules = (
+            (Rule.TWINS, self._runs_beside_twins),
+            (Rule.CLUSTER_UNKNOWN, self._is_in_unknown_cluster),
+            (Rule.ONE_AT_A_TIME, self._is_gated_by_last_node),
+            (self.gate.rule if self.gate else None, self._is_gated),
+            (Rule.BAD_VERSION, self._has_bad_successor),
+            (Rule.PROTECTED_BY_OTHERS, self._is_protected_by_others),
+            (Rule.ONE_AT_A_TIME, self._is_behind_another),
+            (Rule.LOCKS_MISSING, self._lacks_locks),
+            (Rule.COPY_ALARM, self._why_alarm_keeps),
+            (Rule.NO_ROOM, self._why_no_room),
+            (Rule.QUORUM_NEEDS_IT, self._is_needed),
+        )
+        return next((rule for rule, holds in rules if holds(node)), None)
+
+    def _runs_beside_twins(self, _: Node) -> bool:
+        return not self.managed and any(len(one.tasks) > one.desired for one in self.services)
+
+    def _is_in_unknown_cluster(self, _: Node) -> bool:
+        return not self.known
+
+    def _is_gated(self, _: Node) -> bool:
+        """A swap that has begun is finished, unless the gate undoes it."""
+        swapping = self.managed and not self.automatic and (self.surplus or self.learners)
+        return bool(self.gate and (self.gate.undoes or not swapping))
+
+    def _is_gated_by_last_node(self, node: Node) -> bool:
+        """Whether the cluster is not stable yet because an earlier node is being replaced."""
+        stabilising = self.gate is not None and self.gate.rule is Rule.STABILISING
+        return stabilising and self._is_gated(node) and self._awaits_successor()
+
+    def _has_bad_successor(self, node: Node) -> bool:
+        return not self._service(node).may_retire
+
+    def _is_protected_by_others(self, node: Node) -> bool:
+        return is_pinned(node, self.seen.at)
+
+    def _is_behind_another(self, node: Node) -> bool:
+        return node is not self.queue[0] or self._awaits_successor()
+
+    def _why_alarm_keeps(self, node: Node) -> str:
+        """A node that does not answer has no copy to keep."""
+        return kept_by_alarm(self.seen, node) if node.report else ""
+
+    def _why_no_room(self, node: Node) -> str:
+        for other in self.tasks if node.report else ():
+            if other.report and other.report.no_room and other.address not in self.due:
+                return f"{other.address} {other.report.no_room}, so {node.address} stays."
+        return ""
+
+    def due_nodes(self) -> tuple[DueNode, ...]:
+        def rule(node: Node) -> Rule | None:
+            waits = node is self.victim and not (self.surplus or self._stops_as_voter(node))
+            unready = waits and not self._spares(self._service(node))
+            return Rule.SUCCESSOR_NOT_READY if unready else self._rule_for(node)
+
+        return tuple(DueNode(n.address, self.due[n.address], rule(n)) for n in self.queue)
+
+    def _awaits_successor(self) -> bool:
+        """Whether an earlier node is still being replaced, or one that stays is down."""
+        if self.managed:
+            down = any(n.address not in self.due and n not in self.healthy for n in self.live)
+            return down or self.short or len(self.seen.voters) != len(self.live)
+        counted = [n for n in self.tasks if n in self.healthy or not self._is_current(n)]
+        return any(
+            sum(node.task in service.tasks for node in counted) < service.desired
+            for service in self.services
+        )
+
+    def _lacks_locks(self, victim: Node) -> bool:
+        """Whether a second voter would be without a lock: the desired count is too low, or somebody
+        else's protection takes a slot."""
+        unlocked = sum(not self._is_locked(node) for node in self.healthy if node is not victim)
+        return self.seen.desired < self.wanted or unlocked > max(0, len(self.live) - self.wanted)
+
+    def _is_needed(self, node: Node) -> bool:
+        """A voter that answers counts for the quorum, also if it lags."""
+        others = sum(one is not node for one in self.healthy)
+        if node in self.healthy and not self.whole:
+            return True
+        if self.seen.declared:
+            return self._is_needed_by_its_word(node)
+        return node.report is not None and others < quorum(len(self.seen.voters))
+
+    def _is_needed_by_its_word(self, node: Node) -> bool:
+        """A declared node goes only while all others are ready. But a bad version's nodes that are
+        not ready wait neither for each other, nor for their own answer."""
+        down = [one for one in self.tasks if one not in self.healthy]
+        broken = [one for one in down if one.task in self._service(one).unproven]
+        if node in broken:
+            return down != broken
+        return down not in ([], [node]) or bool(node.report and node.report.needed)
+
+    # Locks
+
+    def _lock(self, but: Node | None = None) -> Step | None:
+        unlocked = [n for n in self.live if n.report and n is not but and not self._is_locked(n)]
+        unlocked.sort(key=lambda node: (node not in self.healthy, self._is_current(node)))
+        for service in self.services:
+            its = [node for node in unlocked if node.task in service.tasks]
+            if chosen := its[: max(0, self._free_slots(service))]:
+                return lock_step(
+                    StepKind.LOCK, chosen, f"ECS must not stop a task that {self.seen.verb}s."
+                )
+        return None
+
+    def _free_slots(self, service: ServiceTasks) -> int:
+        """How many more of its tasks ECS would protect."""
+        its = (node for node in self.tasks if node.task in service.tasks)
+        return service.desired - sum(map(self._is_locked, its))
+
+    def _release_non_members(self) -> Step | None:
+        """A static member is listed by name. While it is unreachable its task looks like a
+        non-member, so only ``_stop`` may release it."""
+        for node in self.tasks if self.managed else ():
+            if node.role is RaftRole.NON_MEMBER and is_ours(node, self.seen.at):
+                return lock_step(StepKind.RELEASE, [node], "It is no member, so ECS may stop it.")
+        return None
+
+    # A restart
+
+    def _stops_as_voter(self, victim: Node) -> bool:
+        """Whether its task must stop while it votes: it is restarted, or it leads a Raft that
+        cannot move leadership, and its successor votes."""
+        if not self.managed:
+            return True
+        if self.surplus or self._is_current(victim):
+            return self.surplus and self._cannot_hand_over(victim)
+        service = self._service(victim)
+        # A task that fails its health check may be what keeps ECS from making room for another.
+        starting = any(n.task in service.current and n not in self.live for n in self.tasks)
+        in_the_way = victim not in self.healthy and not victim.ready and not starting
+        return in_the_way or not (service.surges or self._spares(service))
+
+    def _cannot_hand_over(self, node: Node) -> bool:
+        return node is self.facts.health.leader and not self.facts.capabilities.leadership_transfer
+
+    def _stop(self, victim: Node) -> Move:
+        why = "The cluster can spare it." if victim in self.healthy else "It is not healthy."
+        if self._is_current(victim):  # ECS would keep it without a lock
+            last = _step(StepKind.END, victim, why)
+        elif self._is_locked(victim):
+            last = lock_step(StepKind.RELEASE, [victim], why)
+        else:
+            return Move(f"ECS has not stopped {victim.address} yet.")
+        step = _drain(victim) or self._transfer_from(victim) or last
+        return Move(step.reason, step)
+
+    def _transfer_from(self, node: Node) -> Step | None:
+        others = [one for one in self.healthy if one is not node]
+        if node is not self.facts.health.leader or self._cannot_hand_over(node) or not others:
+            return None
+        to = max(others, key=lambda one: one.address not in self.due)
+        return _step(StepKind.TRANSFER, to, f"{node.address} leads, and is next.")
+
+    def _transfer_for_gate(self) -> Step | None:
+        to = self.seen.node(self.gate.leader) if self.gate and self.whole else None
+        if to is None or to is self.facts.leader:
+            return None
+        return _step(StepKind.TRANSFER, to, "The new version must prove that it can lead.")
+
+    def _save_quorum(self) -> Step | None:
+        """No gate holds this back, and no lock: the tasks end within two minutes."""
+        spares = (node for one in self.services for node in self._spares(one))
+        return urgent_step(self.facts, spares) if self.managed else None
+
+    # Changes of members, if the Raft promotes by itself
+
+    def _remove_dead(self) -> Step | None:
+        for node in self.seen.voters if self.automatic else ():
+            if not node.task and node is not self.facts.leader:
+                return _step(StepKind.REMOVE, node, "Its task has stopped.")
+        return None
+
+    def _follow_promotions(self, victim: Node | None) -> Move | None:
+        """Remove the voter that is one too many, or else let a new task join."""
+        spares = [node for one in self.services for node in self._spares(one)]
+        if victim and (self.surplus or (spares and victim not in self.healthy)):
+            return self._remove(victim)
+        if self.gate:  # a rollback would stop an unlocked task
+            unlocked = (node for node in self.live if not self._is_locked(node))
+            if draining := next(filter(None, map(_drain, unlocked)), None):
+                return _do(draining)
+        guarded = sum(map(self._is_locked, self.healthy)) >= quorum(len(self.seen.voters) + 1)
+        for node in spares if guarded or self._is_growing() else ():
+            service = self._service(node)
+            needed = self.short and self._voters_of(service) < service.desired
+            if needed or (victim and self._service(victim) is service):
+                return _do(_step(StepKind.ADMIT, node, "It joins, and its Raft gives it a vote."))
+        return None
+
+    def _is_growing(self) -> bool:
+        """A single voter is no quorum of two, however it is locked."""
+        return len(self.seen.voters) == 1 and not any(one.outdated for one in self.services)
+
+    def _remove(self, node: Node) -> Move | None:
+        if self._cannot_hand_over(node):
+            return self._stop(node)
+        why = "The cluster can spare it." if node in self.healthy else "It is not healthy."
+        return _do(self._transfer_from(node) or _step(StepKind.REMOVE, node, why))
+
+    # Changes of members, if we promote
+
+    def _change_members(self, victim: Node | None) -> Move | None:
+        """Follow the planner to the voters that are wanted now; ``None``: they vote."""
+        goal = self._goal(victim)
+        members = [node for node in self.seen.nodes if node.role is not RaftRole.NON_MEMBER]
+        if set(goal) == {node.address for node in self.seen.voters} == {n.address for n in members}:
+            return Move(self._awaited()) if self.surplus else None
+        # The locks are decided above, so the planner gets them as given, and changes only members.
+        nodes = (
+            replace(node, colour=Colour.BLUE, locked_until=math.inf, foreign_until=math.inf)
+            if node.task and (node.role is RaftRole.VOTER or node.address in goal)
+            else replace(node, locked_until=None, foreign_until=None)
+            for node in self.seen.nodes
+        )
+        given = replace(
+            self.seen,
+            nodes=tuple(nodes),
+            desired=max(len(self.seen.nodes), self.wanted),
+            wanted_voters=max(self.wanted, len(goal)),
+        )
+        found = plan(given, Goal(frozenset(goal)), self.facts.capabilities, self.facts.policy)
+        step = found.step
+        votes = step and (step.kind is StepKind.PROMOTE or found.admits_voter)
+        if step and votes and (first := _do(self._before_vote(step.address, goal))):
+            return first
+        return None if found.decision is PlanDecision.DONE else Move(found.sentence, step)
+
+    def _before_vote(self, address: str, goal: Sequence[str]) -> Step | None:
+        """The step that keeps the locked voters a quorum when this node gets a vote. The planner
+        takes every voter for locked, so it may promote beside one that is down."""
+        node = self.facts.nodes[address]
+        if self._is_locked(node):
+            return None
+        if node.role is RaftRole.LEARNER and self._free_slots(self._service(node)) > 0:
+            return lock_step(StepKind.LOCK, [node], "Its task is locked before it votes.")
+        if sum(map(self._is_locked, self.healthy)) >= quorum(len(self.seen.voters) + 1):
+            return None
+        for down in self.seen.voters:
+            if down.address not in goal and down not in (*self.healthy, self.facts.leader):
+                why = f"It is not healthy, and {address} takes its place."
+                return _step(StepKind.REMOVE, down, why)
+        return None
+
+    def _goal(self, victim: Node | None) -> list[str]:
+        """The addresses that should vote after this swap or repair. It adds one node at
+        most, so that no more than one voter lacks a lock."""
+        keep = list(self.live)
+        if self.surplus:
+            keep = [node for node in keep if node is not (victim or self._one_too_many())]
+        elif self.short:
+            short = (one for one in self.services if self._voters_of(one) < one.desired)
+            spares = [n for one in short for n in self._spares(one) if not self._outvotes_old(n)]
+            zones = Counter(node.zone for node in self.live)
+            spares.sort(
+                key=lambda n: (n not in self.learners, n.spot, self._on_instance(n), zones[n.zone])
+            )
+            keep = [*self._without_hung(), spares[0]] if spares else keep
+        elif victim and (spares := self._spares(self._service(victim))):
+
+            def crowds(node: Node) -> bool:
+                return self._on_instance(node) > (node.instance == victim.instance)
+
+            spare = min(
+                spares, key=lambda n: (n not in self.learners, crowds(n), n.zone != victim.zone)
+            )
+            stays = self._cannot_hand_over(victim)  # it is stopped once its successor votes
+            keep = [spare, *(n for n in self._without_hung() if stays or n is not victim)]
+        return [node.address for node in keep]
+
+    def _without_hung(self) -> list[Node]:
+        """The voters that stay when one is admitted. etcd admits nobody beside a voter that does
+        not answer."""
+
+        def goes(node: Node) -> bool:
+            free = not self.gate or node.task in self._service(node).unproven
+            return free and node in self.queue and not is_pinned(node, self.seen.at)
+
+        return [node for node in self.live if node.report or not goes(node)]
+
+    def _outvotes_old(self, spare: Node) -> bool:
+        """Whether its vote would take from the old version the quorum that it has by itself."""
+        old = sum(node.task not in self.proving for node in self.live)
+        second = spare.task in self.proving and old < len(self.live)
+        return second and quorum(len(self.live)) <= old < quorum(len(self.live) + 1)
+
+    def _one_too_many(self) -> Node | None:
+        """The voter whose removal undoes a swap that a rule holds. ``None``: a new voter is still
+        catching up."""
+        if not (self.gate and self.gate.undoes) and self._awaits_successor():
+            return None
+        return min(
+            self.live,
+            key=lambda node: (
+                node in self.healthy,
+                self._voters_of(self._service(node)) <= self._service(node).desired,
+                self._is_locked(node),
+                node.address not in self.due,
+                node is self.facts.leader,
+                node.address,
+            ),
+        )
+
+    def _spares(self, service: ServiceTasks) -> list[Node]:
+        """Its current tasks that could get a vote, a learner first. A bad version has none."""
+        found = (
+            node
+            for node in self.tasks
+            if node.task in service.current and service.may_retire and not node.other_cluster
+            if node.role is RaftRole.LEARNER or (node.role is RaftRole.NON_MEMBER and node.ready)
+            if service.outdated or node.address in self._chosen
+        )
+        return sorted(found, key=lambda node: (node.role is not RaftRole.LEARNER, node.address))
+
+    # While there is no step
+
+    def _is_pending(self) -> bool:
+        """Whether a task will need a lock once it is ready, or a current node must still leave."""
+        locked = sum(map(self._is_locked, self.tasks))
+        room = any(one.may_retire and self._free_slots(one) > 0 for one in self.services)
+        leaves = any(map(self._is_current, self.queue)) or leaving_node(self.seen) in self.live
+        return leaves or (room and locked < self.wanted)
+
+    def _awaited(self) -> str:
+        if self.victim:
+            return f"{self._service(self.victim).name} has no new task that is ready."
+        for first in self.queue[:1]:
+            if kept := self._why_alarm_keeps(first) or self._why_no_room(first):
+                return kept
+        if complaints := self.facts.health.complaints:
+            return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
+        if not self.whole:
+            missing = f"{len(self.healthy)} of {self.wanted} {self.seen.noun}s are there."
+            return " ".join(self.seen.incomplete) or missing
+        if self.queue and (said := self.queue[0].report) and said.needed:
+            return f"{self.queue[0].address} {said.needed}."
+        if unlocked := _addresses(node for node in self.healthy if not self._is_locked(node)):
+            return f"ECS has no slot to protect {unlocked}."
+        if self.seen.desired < self.wanted:
+            return f"The desired count is {self.seen.desired}, and {self.wanted} tasks must vote."
+        outdated = [node for node in self.tasks if not self._is_current(node)]
+        if pinned := _addresses(node for node in outdated if is_pinned(node, self.seen.at)):
+            return f"Somebody else protects {pinned}."
+        return f"Outdated tasks still run: {_addresses(outdated)}." if outdated else ""
+
+    def _service(self, node: Node) -> ServiceTasks:
+        return self.homes[str(node.task)]
+
+    def _voters_of(self, service: ServiceTasks) -> int:
+        return sum(node.task in service.tasks for node in self.live)
+
+    def _is_current(self, node: Node) -> bool:
+        return node.task not in self._service(node).outdated
+
+    def _is_locked(self, node: Node) -> bool:
+        return node.address in self.facts.locked
+
+
+def _do(step: Step | None) -> Move | None:
+    return Move(step.reason, step) if step else None
+
+
+def _share(step: Step | None) -> Move | None:
+    return Move(step.reason, step, shared=True) if step else None
+
+
+def _step(kind: StepKind, node: Node, reason: str) -> Step:
+    return Step(kind, node.address, node.raft_id, node.task, reason)
+
+
+def _drain(node: Node) -> Step | None:
+    if not (node.report and node.report.sole_copies):
+        return None
+    return _step(StepKind.DRAIN, node, f"Only it has {comma_list(node.report.sole_copies[:5])}.")
+
+
+def _addresses(nodes: Iterable[Node]) -> str:
+    return comma_list(addresses) if (addresses := [node.address for node in nodes]) else ""

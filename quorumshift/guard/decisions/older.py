@@ -1,0 +1,97 @@
+"""Reads and writes the records of releases up to 0.3.0, which are the lines of a log stream.
+
+Such a record names revisions, and no digests. Each change of it is a new line.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from quorumshift.domain.data import to_json
+from quorumshift.guard.decisions.record import Record, Status
+from quorumshift.guard.decisions.state import Earlier, State
+from quorumshift.guard.decisions.versions import Image, Version, Versions, fingerprint
+
+_MOST_EARLIER = 5
+
+
+def newest_first(pages: Iterable[Sequence[Record]]) -> Iterator[Record]:
+    """Return each record as it was written last, the one that began last first. ``pages``: the
+    lines, newest first."""
+    known: dict[str, Record] = {}
+    for page in pages:
+        new = {one.id: one for one in reversed(page) if one.id not in known}
+        known |= new
+        yield from sorted(new.values(), key=lambda one: (one.began, one.id), reverse=True)
+
+
+def linked(records: Sequence[Record]) -> list[Record]:
+    """Return the records, each with the id of the one before it."""
+    before = (*(one.id for one in records[1:]), "")
+    return [replace(one, after=after) for one, after in zip(records, before, strict=False)]
+
+
+def state_of(records: Sequence[Record]) -> State:
+    """Return the state that these records mean, newest first. The services will tell the good
+    version, and the revisions their images."""
+    succeeded = [one for one in records if one.status is Status.SUCCEEDED and _changes(one)]
+    earlier = tuple(Earlier(_before(one)) for one in succeeded[:_MOST_EARLIER])
+    newest = next(iter(linked(records)), None)
+    return State(newest and replace(newest, versions=_before(newest)), earlier=earlier)
+
+
+def _changes(record: Record) -> bool:
+    """Whether it may have changed the version."""
+    revisions = {name: one.revision for name, one in record.targets.items()}
+    return bool(record.mark.was) or not revisions.items() <= record.before.items()
+
+
+def _before(record: Record) -> Versions:
+    """The mark may have the digest of the first service's deployed container."""
+    versions = {name: Version(revision) for name, revision in record.before.items()}
+    if (digest := record.mark.was) and versions:
+        first = next(iter(versions))
+        versions[first] = replace(versions[first], images=(Image("", "", digest),))
+    return record.versions or versions
+
+
+def as_logged(record: Record) -> Record:
+    """Return the record as those releases write it."""
+    return replace(record, versions={}, earlier=(), tried={}, back={}, after="")
+
+
+def ended(record: Record, by: str) -> Record:
+    """Return a record that a later one follows. An open one has been superseded."""
+    return replace(record, status=Status.SUPERSEDED, message=by) if record.is_open else record
+
+
+def fingerprint_of(records: Iterable[Record]) -> str:
+    """Return what tells these lines from others."""
+    return fingerprint(*(json.dumps(to_json(one), sort_keys=True) for one in records))
+
+
+def caught_up(state: State, lines: Iterable[Record]) -> State:
+    """Return the state with what an old function or command has written since the migration.
+    ``lines``: newest first. Ours have ``versions``."""
+    line, ours = next((one for one in lines if not one.versions), None), state.record
+    if not (line and state.migration) or state.migration.imported == fingerprint_of([line]):
+        return state
+    state = replace(state, migration=replace(state.migration, imported=fingerprint_of([line])))
+    if ours is None or (line.id != ours.id and line.began > ours.began):
+        record = replace(line, versions=_before(line), after=ours.id if ours else "")
+    elif line.id != ours.id or ours.is_finished or _is_behind(line, ours):
+        return state
+    else:
+        kept = {name: getattr(ours, name) for name in ("versions", "earlier", "tried", "after")}
+        record = replace(line, **kept)
+    if record.status is Status.SUCCEEDED and _changes(record):
+        return replace(
+            state, record=record, good={}, earlier=(Earlier(_before(record)), *state.earlier)
+        )
+    return replace(state, record=record)
+
+
+def _is_behind(line: Record, ours: Record) -> bool:
+    return line.status is Status.RUNNING and ours.status is not Status.RUNNING

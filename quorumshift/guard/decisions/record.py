@@ -1,0 +1,231 @@
+"""The stored record of a rolling deployment, and what it says about ECS's services.
+
+A deployment of ours covers the deployments of all services, and belongs to one execution. The
+services decide what is under way, and the record only who may act on it. ``life`` changes it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+
+from quorumshift.domain.deployment.marks import Mark, mark_for
+from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
+from quorumshift.domain.messages.failure import ways_out
+from quorumshift.domain.rules import Due
+from quorumshift.guard.decisions.services import (
+    Services,
+    ServiceState,
+    ServiceTasks,
+    Target,
+    primaries,
+    unsettled,
+)
+from quorumshift.guard.decisions.versions import Version, Versions
+
+BACK = "-rollback"
+"""What the id of a rollback adds to that of its deployment."""
+LAG_SECONDS = 60.0
+"""How long ECS may show the state from before a change."""
+
+
+class Status(StrEnum):
+    """How a deployment stands. ``HELD``: its outdated tasks stay locked until somebody acts."""
+
+    RUNNING = "running"
+    SUCCEEDED = "succeeded"
+    ROLLING_BACK = "rollingBack"
+    ROLLED_BACK = "rolledBack"
+    HELD = "held"
+    SUPERSEDED = "superseded"
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """One deployment of all services. Mappings are by service."""
+
+    id: str
+    mark: Mark
+    began: float
+    before: Mapping[str, str]
+    """ARN of the revision to roll back to. Releases up to 0.3.0 have no ``versions``."""
+    targets: Mapping[str, Target] = field(default_factory=dict)
+    """ECS's deployments that belong to it."""
+    foreign: bool = False
+    """Somebody else started it."""
+    ungated: bool = False
+    """It restores an earlier revision, so no alarm or freeze holds it up."""
+    ignores_freeze: bool = False
+    excused: tuple[str, ...] = ()
+    """The alarms that an unfinished deployment before it had left firing, and its failed tasks."""
+    bad: tuple[str, ...] = ()
+    """Ids of ECS's deployments that must not get another node."""
+    status: Status = Status.RUNNING
+    ended_by: EndedBy = EndedBy.NOTHING
+    message: str = ""
+    held_at: tuple[str, ...] = ()
+    """Ids of the primary deployments when it was held. The hold ends with another one."""
+    frozen: bool = False
+    """It is held only until the freeze ends."""
+    bakes: bool = False
+    """Its first node bakes even in the version from before: a secret may have changed."""
+    resumed: bool = False
+    """The operator has ended a hold with it, whatever is wrong now."""
+    unfit: str = ""
+    """Why ECS cannot make it one node at a time."""
+    unproven: tuple[str, ...] = ()
+    """Ids of ECS's deployments that unfinished records before it have left."""
+    restarts: str = ""
+    """The one service that it deploys again, if that is all it does."""
+    due: Mapping[str, Due] = field(default_factory=dict)
+    """Task → why AWS is going to stop it, if the guard has started it for that."""
+    versions: Versions = field(default_factory=dict)
+    """The good version, to which a rollback returns."""
+    earlier: tuple[str, ...] = ()
+    """The keys of the versions that were good before that one."""
+    tried: Versions = field(default_factory=dict)
+    """What its targets run, as far as that has shown."""
+    back: Mapping[str, Target] = field(default_factory=dict)
+    """ECS's deployments that belong to its rollback."""
+    irreversible: bool = False
+    """The request or the configuration says so of any change. ``mark`` says it of this one."""
+    converted: str = ""
+    """The service whose volume a one-way version has opened first."""
+    image_gone: bool = False
+    """It is held because the registry has lost an image of the good version."""
+    after: str = ""
+    """The id of the record before it."""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether an execution should be following it."""
+        return self.status in (Status.RUNNING, Status.ROLLING_BACK)
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether it left all services on one side."""
+        return self.status in (Status.SUCCEEDED, Status.ROLLED_BACK)
+
+    @property
+    def restores(self) -> bool:
+        """Whether it follows the rollback of an unfinished deployment."""
+        return self.foreign and self.ungated
+
+    @property
+    def suspects(self) -> tuple[str, ...]:
+        """Ids of the deployments whose tasks go first once they are outdated."""
+        own = () if self.restores else (one.id for one in self.targets.values())
+        return tuple(dict.fromkeys((*self.unproven, *own)))
+
+    def holds(self, services: Services) -> bool:
+        """Whether it is held, and no service has been deployed since."""
+        return self.status is Status.HELD and self.held_at == primaries(services)
+
+    def holds_mixed(self, services: Services) -> bool:
+        """Whether it :meth:`holds`, and two versions run. ECS may call every service finished."""
+        mixed = unsettled(services) or len({self.is_back(one) for one in services}) > 1
+        return self.holds(services) and bool(mixed)
+
+    def ways_out(self, *, twins: bool = False) -> str:
+        """Return how its hold ends. ``twins``: nodes run twice."""
+        one_way = bool(self.converted)
+        return ways_out(self.frozen, twins=twins, one_way=one_way, gone=self.image_gone)
+
+    # Versions
+
+    def good(self, service: str) -> Version:
+        """The version to which a service goes back."""
+        return self.versions.get(service) or Version(self.before.get(service, ""))
+
+    def is_back(self, service: ServiceState) -> bool:
+        """Whether a service heads for the good version. Before a task has pulled a tag, that is
+        believed only if the tag has no reason to have moved, or the deployment is ours."""
+        good, ours = self.good(service.name), self.back.get(service.name)
+        running = (one.version for one in service.current if one.wanted)
+        if any(map(good.differs, (service.version, *running))):
+            return False
+        if good.is_same(service.version) or (ours and ours.id == service.primary.id):
+            return True
+        return not self._tag_may_have_moved(good)
+
+    def _tag_may_have_moved(self, good: Version) -> bool:
+        """Whether the new version uses a tag of the good one, and has not shown the same digest."""
+        for image in good.images:
+            images = (one for version in self.tried.values() for one in version.images)
+            pulled = {one.digest for one in images if one.name == image.name}
+            if pulled and pulled - {""} != {image.digest}:
+                return True
+        return False
+
+    def is_proven(self, service: str, version: Version) -> bool:
+        """Whether this version of a service has been good."""
+        return self.good(service).is_same(version) or version.key in self.earlier
+
+    def is_earlier(self, version: Version) -> bool:
+        """Whether it is a version from before the good one, or its revision reads like that."""
+        return version.key in self.earlier or version.key_of_names in self.earlier
+
+    def reverts(self, services: Services) -> bool:
+        """Whether it leads from the good version back to an earlier one."""
+        changed = [one for one in services if not self.is_back(one)]
+        shown = [one for one in changed if self.good(one.name).differs(one.version)]
+        return bool(shown) and all(self.is_earlier(one.version) for one in shown)
+
+    def has_way_back(self, services: Services) -> bool:
+        """Whether a rollback helps. What goes back already has nothing better behind it."""
+        if self.restores:
+            return not all(map(self.is_back, services))
+        return bool(self.due) or not (self.ungated or self.reverts(services))
+
+    def is_final(self, services: Services) -> bool:
+        """Whether it is irreversible, and no task of the good version is left."""
+        tasks = [(one.name, task) for one in services for task in one.tasks if task.wanted]
+        old = any(not self.good(name).differs(task.version) for name, task in tasks)
+        return self.mark.irreversible and not (old if tasks else unsettled(services))
+
+    def marking(self, each: Sequence[ServiceTasks], services: Services) -> tuple[ServiceTasks, ...]:
+        """Add to the tasks of each service what this record knows of their versions. Once a
+        version is known as bad, only the good one gets votes."""
+        only_back = self.status is Status.ROLLING_BACK or {*self.bad} & {*primaries(services)}
+        return tuple(
+            replace(
+                tasks,
+                may_retire=one.primary.id not in self.bad and (not only_back or self.is_back(one)),
+                unproven=tasks.outdated & self._suspect_tasks(one),
+                due=self.due,
+            )
+            for tasks, one in zip(each, services, strict=True)
+        )
+
+    def _suspect_tasks(self, service: ServiceState) -> set[str]:
+        good, suspects = self.good(service.name), self.suspects
+        return {
+            task.arn
+            for task in service.tasks
+            if task.version.deployment in suspects or good.differs(task.version)
+        }
+
+    def deployment(self) -> Deployment:
+        """In the words that all engines share."""
+        stopped = self.ended_by is EndedBy.REQUEST or self.status is Status.SUPERSEDED
+        ended = Progress.STOPPED if stopped else Progress.FAILED
+        progress = {Status.RUNNING: Progress.RUNNING, Status.SUCCEEDED: Progress.SUCCEEDED}
+        undone = self.status in (Status.ROLLING_BACK, Status.ROLLED_BACK)
+        return Deployment(
+            id=self.id,
+            progress=progress.get(self.status, ended),
+            ended_by=self.ended_by,
+            message=self.message,
+            undone_by=self.id + BACK if undone else None,
+            revision=self.mark.revision,
+            ignores_alarms=self.ungated,
+            irreversible=self.mark.irreversible,
+            approve=self.mark.approve,
+            replaced_by=self.message if self.status is Status.SUPERSEDED else None,
+        )
+
+
+def id_for(execution: str) -> str:
+    """The id of the deployment of an execution (its ARN)."""
+    return f"r-{mark_for(execution, 'none:0').execution}"

@@ -1,0 +1,270 @@
+"""Describes the ECS services of one cluster: their deployments, and their tasks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any
+
+from quorumshift.domain.deployment.progress import TaskFailure
+from quorumshift.domain.errors import MissingResource
+from quorumshift.domain.rules import Due
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.versions import Version
+
+UNFOLLOWED = "ecs-svc-"
+"""How the id of a deployment begins while no execution follows it."""
+_FAILED = ") deployment failed: "
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """One of ECS's deployments. ``id``: ``ecs-svc/…``. ``revision``: ARN of its task definition.
+    ``at``: when it was created, in epoch seconds."""
+
+    id: str
+    revision: str
+    at: float = 0.0
+
+    @property
+    def name(self) -> str:
+        """Its id while no execution follows it."""
+        return UNFOLLOWED + self.id.rpartition("/")[2]
+
+
+@dataclass(frozen=True, slots=True)
+class RanTask:
+    """A task that runs, or that ECS still remembers."""
+
+    arn: str
+    version: Version
+    """It names the task's deployment."""
+    address: str = ""
+    wanted: bool = False
+    """It was not told to stop."""
+    started: bool = False
+    """A container of it has run."""
+    healthy: bool = False
+    """It runs, and no health check of ECS fails."""
+    failure: TaskFailure | None = None
+    """Why it has stopped, if nobody wanted that."""
+
+
+@dataclass(frozen=True)
+class ServiceState:
+    """One service, as DescribeServices returns it. The other fields are empty until its tasks
+    were read."""
+
+    described: Mapping[str, Any]
+    tasks: tuple[RanTask, ...] = ()
+    """Oldest first."""
+    planned: Version | None = None
+    """What the primary deployment's revision says of its version."""
+
+    @property
+    def name(self) -> str:
+        """The service's."""
+        return str(self.described["serviceName"])
+
+    @cached_property
+    def primary(self) -> Target:
+        """The deployment that ECS heads for. Raises ``MissingResource``."""
+        for one in self._deployments:
+            if one.get("status") == "PRIMARY":
+                return _target(one)
+        raise MissingResource(
+            f"the service {self.name} has no primary deployment: it is not up yet, or its "
+            "deployment controller is not ECS"
+        )
+
+    @cached_property
+    def current(self) -> tuple[RanTask, ...]:
+        """The tasks of the primary deployment, also those that have stopped."""
+        primary = self.primary.id
+        return tuple(one for one in self.tasks if one.version.deployment == primary)
+
+    @cached_property
+    def version(self) -> Version:
+        """What ECS heads for: the version of the primary deployment's newest task."""
+        if started := [one for one in self.current if one.started]:
+            return ([one for one in started if one.wanted] or started)[-1].version
+        primary = self.primary
+        return replace(self.planned or Version(primary.revision), deployment=primary.id)
+
+    def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
+        """The tasks of one deployment that have failed."""
+        its = (one for one in self.tasks if one.version.deployment == deployment)
+        return tuple(one.failure for one in its if one.failure)
+
+    @property
+    def fallback(self) -> Version | None:
+        """What ECS's own rollback would return to, if that still has a task."""
+        done = [one for one in self._deployments if one.get("rolloutState") == "COMPLETED"]
+        last = max(map(_target, done), key=lambda target: target.at, default=None)
+        if last is None or last == self.primary:
+            return None
+        its = (one for one in self.tasks if one.wanted and one.version.deployment == last.id)
+        return next((one.version for one in its if one.started), None)
+
+    @cached_property
+    def replaced(self) -> tuple[Target, ...]:
+        """The other deployments that still have tasks, oldest first."""
+        found = (
+            _target(one)
+            for one in self._deployments
+            if one.get("status") != "PRIMARY"
+            and (one.get("runningCount") or one.get("pendingCount"))
+        )
+        return tuple(sorted(found, key=lambda target: target.at))
+
+    @property
+    def serving(self) -> str:
+        """ARN of the revision that served before the deployments that are under way: the oldest
+        that ECS has not given up. In ECS's own rollback that is the primary one."""
+        sound = (one for one in self.replaced if not self.why_failed(one.id))
+        return min((*sound, self.primary), key=lambda target: target.at).revision
+
+    @property
+    def runs_twice(self) -> bool:
+        """Whether tasks of two deployments run, and they are more than it wants."""
+        counts = [
+            one.get("runningCount", 0) + one.get("pendingCount", 0) for one in self._deployments
+        ]
+        return bool(self.replaced) and sum(counts) > self.described["desiredCount"]
+
+    @property
+    def counts(self) -> str:
+        """Each deployment, with its running, pending and failed tasks."""
+        keys = ("id", "status", "runningCount", "pendingCount", "failedTasks")
+        return " ".join(str(one.get(key)) for one in self._deployments for key in keys)
+
+    @property
+    def surges(self) -> bool:
+        """Whether ECS may start a task before it stops one. It rounds the limit down."""
+        percent = (self.described.get("deploymentConfiguration") or {}).get("maximumPercent") or 200
+        desired = int(self.described["desiredCount"])
+        return desired * int(percent) // 100 > desired
+
+    def why_failed(self, deployment: str) -> str:
+        """Why ECS's circuit breaker or alarms gave this deployment up; empty: they did not."""
+        for one in self._deployments:
+            if one["id"] == deployment:
+                failed = one.get("rolloutState") == "FAILED"
+                return str(one.get("rolloutStateReason") or "ECS gave no reason") if failed else ""
+        # It is not listed once it has no tasks, but the service's events still name it.
+        mark = f"(deployment {deployment}{_FAILED}"
+        events = (str(one.get("message")) for one in self.described.get("events") or ())
+        return next((text.partition(mark)[2] for text in events if mark in text), "")
+
+    def given_up_since(self, at: float) -> str:
+        """The event with which ECS has given up a deployment since then; empty: there is none."""
+        events = (one for one in self.described.get("events") or () if _FAILED in one["message"])
+        return next((one["message"] for one in events if one["createdAt"].timestamp() >= at), "")
+
+    def has_known(self, target: Target) -> bool:
+        """Whether this description is from after the start of that deployment."""
+        listed = any(one["id"] == target.id for one in self._deployments)
+        return listed or self.primary.at > target.at or bool(self.why_failed(target.id))
+
+    @property
+    def _deployments(self) -> Sequence[Mapping[str, Any]]:
+        return self.described.get("deployments") or ()
+
+
+def _target(deployment: Mapping[str, Any]) -> Target:
+    created = deployment["createdAt"].timestamp()
+    return Target(str(deployment["id"]), str(deployment["taskDefinition"]), created)
+
+
+Services = Sequence[ServiceState]
+
+
+def primaries(services: Services) -> tuple[str, ...]:
+    """The ids of the deployments that ECS heads for."""
+    return tuple(one.primary.id for one in services)
+
+
+def unsettled(services: Services) -> dict[str, Target]:
+    """Service → its primary deployment, if another one still has tasks."""
+    return {one.name: one.primary for one in services if one.replaced}
+
+
+def serving(services: Services, healthy: Collection[str] | None) -> list[Version]:
+    """Return the version of each task that serves. ``healthy``: the tasks of the healthy nodes;
+    ``None``: only ECS was asked."""
+    tasks = (task for one in services for task in one.tasks if task.wanted and task.healthy)
+    return [task.version for task in tasks if healthy is None or task.arn in healthy]
+
+
+def serving_revision(services: Services, healthy: Collection[str] | None) -> str:
+    """Return the revision (ARN) that the first service heads for, once a task that is
+    :func:`serving` runs it or its new image. Before that, the one that most of them run."""
+    first, versions = services[0], serving(services, healthy)
+    wanted = first.version.images[:1]
+
+    def has_image(version: Version) -> bool:
+        return any(not a.differs(b) for a, b in zip(wanted, version.images, strict=False))
+
+    old = (one.version for one in first.tasks if one not in first.current and one.wanted)
+    is_new = bool(first.replaced) and not any(map(has_image, old))
+    if any(one.deployment == first.primary.id or (is_new and has_image(one)) for one in versions):
+        return first.primary.revision
+    counts = Counter(one.key_of_images for one in versions)
+    most = max(versions, key=lambda one: counts[one.key_of_images], default=None)
+    return most.revision if most else ""
+
+
+def running_text(services: Services, healthy: Collection[str] | None) -> str:
+    """Say which versions are :func:`serving`. A revision that names a tag gets its digest."""
+
+    def name(version: Version) -> str:
+        revision, digest = version.revision.rpartition("/")[2], version.digest_of_tag
+        return f"{revision} at {digest[:19]}" if digest else revision
+
+    each = sorted(Counter(map(name, serving(services, healthy))).items())
+    counted = [f"{version} ({n} task{'s' * (n != 1)})" for version, n in each]
+    return f"Now running: {and_list(counted)}" if each else "No healthy task runs"
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceTasks:
+    """The tasks of one service that should run, by ARN.
+
+    A task is *current* if the service's primary deployment started it, and *outdated* if not.
+    """
+
+    name: str
+    desired: int
+    tasks: frozenset[str]
+    outdated: frozenset[str]
+    surges: bool
+    """Whether ``maximumPercent`` and the host ports let ECS start a task before it stops one."""
+    may_retire: bool = True
+    """Whether its current tasks may take votes. Not if their version is known as bad."""
+    unproven: frozenset[str] = frozenset()
+    """The outdated tasks whose version was never good, or has failed since."""
+    due: Mapping[str, Due] = field(default_factory=dict)
+    """Task → why AWS is going to stop it, if the deployment was started for that."""
+
+    @property
+    def current(self) -> frozenset[str]:
+        """The tasks of the primary deployment."""
+        return self.tasks - self.outdated
+
+    @property
+    def has_twins(self) -> bool:
+        """Whether a new task runs beside an old one. With static members both have one id."""
+        return bool(self.outdated and self.current) and len(self.tasks) > self.desired
+
+
+def why_twins(services: Sequence[ServiceTasks]) -> str:
+    """Say which static nodes run twice, and what that risks; empty: none does."""
+    if not (names := [one.name for one in services if one.has_twins]):
+        return ""
+    return (
+        f"ECS has started a twin beside the task of {', '.join(names)}, because maximumPercent is "
+        "over 100. Twins share one id, and may form a second, empty cluster, so going on would "
+        "lose the data. Only a rollback at 0/100 percent keeps them"
+    )

@@ -1,0 +1,273 @@
+"""Remembers how the nodes have behaved, and judges whether the new version is bad.
+
+Whatever fails ``quorumshift verify`` counts against the version once it has a member: a crash, a
+hang, the cluster's own alarm, repeated elections. So do the team's alarms and checks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from quorumshift.domain.cluster.observation import Node, RaftRole
+from quorumshift.domain.deployment.poll import (
+    DeploymentAssessment,
+    DeploymentDecision,
+    first_fault,
+)
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.text import comma_list
+from quorumshift.guard.decisions.copies import current
+from quorumshift.guard.decisions.memory import Limits, Memory, Observation, Poll, Trouble
+from quorumshift.guard.decisions.record import Record
+from quorumshift.guard.decisions.services import why_twins
+
+HELD, FROZEN = "DeploymentHeld", "DeploymentsFrozen"
+TWINS, LOCKS_RUN_OUT = "TwinsStarted", "LocksRunOut"
+MOST_ELECTIONS = 3
+"""So many while one node is replaced or bakes are too many."""
+MOST_SETBACKS = 2
+"""A server that its task restarts leaves no stopped task. It shows only as a setback."""
+_FORGOTTEN_SECONDS = 300.0
+"""After this time an election, or a moment in which a node was unhealthy, no longer counts."""
+_TRANSFER_SECONDS = 10.0
+"""For so long a transfer of leadership explains a new term."""
+_LONGEST_GAP = 10.0
+"""The most seconds that one observation stands for."""
+_READ_LOG = "Read the task's log with `quorumshift report`, fix the image, and deploy it again."
+
+
+def new_nodes(seen: Observation, record: Record, memory: Memory) -> tuple[Node, ...]:
+    """Return the nodes of the new version. Until ECS shows a deployment, all its service's tasks
+    look current."""
+    names = record.targets.keys() & memory.targets.keys()
+    tasks = {task for one in seen.tasks if one.name in names for task in one.current}
+    return tuple(node for node in seen.facts.observation.nodes if node.task in tasks)
+
+
+def remember_cluster(last: Poll, seen: Observation) -> Memory:
+    """Add to the memory who is healthy, who leads, and how many tasks are outdated. A task of an
+    unfinished deployment may be what unsettles the cluster, so then only the others count."""
+    memory, facts, now = last.memory, seen.facts, seen.at
+    marked = seen.record.marking(seen.tasks, seen.services) if seen.record else ()
+    unproven = {task for one in marked for task in one.unproven}
+    healthy = {str(node.task) for node in facts.health.healthy}
+    voters = tuple(sorted(healthy - unproven))
+    if (voters != memory.voters and healthy) or not (healthy or unproven):
+        memory = replace(memory, voters=voters, steady_since=now)
+    memory = replace(memory, voted=dict.fromkeys(voters, now) | dict(memory.voted))
+    if (left := sum(len(one.outdated) for one in seen.tasks)) != memory.left:
+        memory = replace(memory, left=left, progress_at=now, elections=())
+    leader = facts.health.leader if facts.known else None
+    if leader and (facts.health.term or 0, leader.task) != (memory.term, memory.leader):
+        moved = any(
+            step.kind is StepKind.TRANSFER and now - step.at < _TRANSFER_SECONDS + now - last.at
+            for step in last.steps
+        )
+        if memory.leader in voters and not (moved or unproven):
+            recent = (at for at in memory.elections if now - at < _FORGOTTEN_SECONDS)
+            memory = replace(memory, steady_since=now, elections=(*recent, now))
+        memory = replace(memory, term=facts.health.term or 0, leader=str(leader.task))
+    since = (memory.unsupported_since or now) if facts.observation.unsupported else None
+    return replace(memory, unsupported_since=since, sole_copies=_sole_copies(memory, facts))
+
+
+def _sole_copies(memory: Memory, facts: Facts) -> dict[str, tuple[str, ...]]:
+    if not (members := [node for node in facts.observation.nodes if node.raft_id]):
+        return dict(memory.sole_copies)
+    before = memory.sole_copies
+    return {
+        str(node.raft_id): names
+        for node in members
+        if (names := node.report.sole_copies if node.report else before.get(str(node.raft_id)))
+    }
+
+
+def remember_version(memory: Memory, seen: Observation, record: Record, gap: float) -> Memory:
+    """Add how the new nodes are. ``gap``: seconds since the observation before."""
+    facts, now, new = seen.facts, seen.at, new_nodes(seen, record, memory)
+    troubles = {t: one for t, one in memory.troubles.items() if now - one.at < _FORGOTTEN_SECONDS}
+    # If no node answers, the fault may be that of our network.
+    for node in new if any(one.report for one in facts.observation.nodes) else ():
+        if (task := str(node.task)) in memory.voted and node not in facts.health.healthy:
+            was = troubles.get(task, Trouble())
+            troubles[task] = Trouble(
+                was.seconds + min(gap, _LONGEST_GAP), was.observations + 1, now
+            )
+    earlier = memory.earlier_alarms
+    innocent = not any(node.raft_id or node.task in memory.voted for node in new)
+    if facts.known and earlier is None:
+        earlier = _cluster_alarms(facts) if innocent or record.resumed else ()
+    elif facts.known and innocent and not memory.checked:
+        earlier = _cluster_alarms(facts)
+    elections = memory.elections if not innocent else ()
+    return replace(memory, troubles=troubles, earlier_alarms=earlier, elections=elections)
+
+
+def _cluster_alarms(facts: Facts) -> tuple[str, ...]:
+    reports = (node.report for node in facts.observation.voters if node.report)
+    return tuple(sorted({alarm for report in reports for alarm in report.alarms}))
+
+
+def find_fault(
+    poll: Poll, seen: Observation, record: Record, limits: Limits
+) -> DeploymentAssessment | None:
+    """Return why the deployment, or its rollback, cannot go on; ``None``: it can."""
+    if poll.is_rollback:
+        bad = first_fault(poll)  # it has no alarms and no checks, but tasks that do not start
+    else:
+        final = record.is_final(seen.services)
+        bad = None if final else next(_bad(poll, seen, record, limits), None)
+    return bad or _late(poll, seen, record, limits)
+
+
+def _bad(
+    poll: Poll, seen: Observation, record: Record, limits: Limits
+) -> Iterator[DeploymentAssessment]:
+    memory, facts = poll.memory, seen.facts
+    since = memory.unsupported_since
+    lasting = since is not None and seen.at - since >= facts.policy.stabilisation_seconds
+    if (lasting or record.unfit) and not limits.managed and (twins := why_twins(seen.tasks)):
+        yield fault(
+            TWINS, twins, "Set minimumHealthyPercent 0 and maximumPercent 100 in your code."
+        )
+    if record.unfit:
+        yield fault("DeploymentRefused", record.unfit)
+    if limits.managed:
+        yield from _data_lost(memory, facts)
+    if found := first_fault(poll):
+        yield found
+    for one in seen.services:
+        if one.name in record.targets and (why := one.why_failed(record.targets[one.name].id)):
+            cause = f"ECS gave up the deployment of {one.name}: {why}"
+            yield fault("RolloutFailed", cause, "If the image is the cause, fix it.")
+    if lasting:
+        yield fault("ClusterUnsupported", " ".join(facts.observation.unsupported))
+    if record.restores and not record.has_way_back(seen.services):
+        return
+    yield from _misbehaviour(poll, seen, record)
+    yield from _copies_not_whole(memory, seen, record)
+    if limits.roll_back_others is not False and (why := why_locks_run_out(seen)):
+        yield fault(LOCKS_RUN_OUT, why, "Deploy again when no approval or freeze holds it up.")
+
+
+def _misbehaviour(poll: Poll, seen: Observation, record: Record) -> Iterator[DeploymentAssessment]:
+    memory, facts = poll.memory, seen.facts
+    homes = {task.arn: one.name for one in seen.services for task in one.tasks}
+    for one in poll.failures:
+        if one.task in memory.voted or one.task in _dead_voters(seen):
+            code = "" if one.exit_code is None else f", exit code {one.exit_code}"
+            where = f" of {homes[one.task]}" if one.task in homes else ""
+            after = "was ready" if facts.observation.declared else "had got its vote"
+            cause = f"a new task{where} stopped after it {after}: {one.reason}{code}"
+            yield fault("VoterCrashed", cause, _READ_LOG)
+    for node in new_nodes(seen, record, memory):
+        trouble = memory.troubles.get(str(node.task))
+        if trouble and trouble.seconds >= facts.policy.settle_deadline_seconds:
+            why = facts.health.complaints.get(node.address) or "does not follow a leader"
+            cause = f"the new {facts.observation.noun} {node.address} was unhealthy for"
+            yield fault("VoterUnhealthy", f"{cause} {trouble.seconds:.0f} s: it {why}", _READ_LOG)
+    if memory.bake and memory.bake.setbacks >= MOST_SETBACKS:
+        cause = "the first new voter was unhealthy, or lost the leadership, twice during its bake"
+        yield fault("VoterUnhealthy", cause, _READ_LOG)
+    earlier = memory.earlier_alarms
+    if earlier is not None and (raised := {*_cluster_alarms(facts)} - {*earlier}):
+        cause = f"the cluster raised an alarm once the new version had joined: {min(raised)}"
+        yield fault("ClusterInDanger", cause, "Deploy again when `quorumshift verify` passes.")
+    if len(memory.elections) >= MOST_ELECTIONS:
+        seconds = seen.at - memory.elections[0]
+        cause = f"the new version has joined, and there were {MOST_ELECTIONS} elections in"
+        yield fault("ClusterInDanger", f"{cause} {seconds:.0f} s", _READ_LOG)
+
+
+def _dead_voters(seen: Observation) -> set[str]:
+    """The tasks that had a vote when they stopped, although no poll may have seen them with it."""
+    dead = {node.address for node in seen.facts.observation.voters if not node.task}
+    last = {task.address: task.arn for one in seen.services for task in one.tasks}
+    return {last[address] for address in dead & last.keys()}
+
+
+def _copies_not_whole(
+    memory: Memory, seen: Observation, record: Record
+) -> Iterator[DeploymentAssessment]:
+    new = new_nodes(seen, record, memory)
+    for node in new:
+        if node.report and node.report.no_room and not memory.earlier_alarms:
+            cause = f"the new node {node.address} {node.report.no_room}"
+            yield fault("CopyNotWhole", cause, "Give the new version more room.")
+    found = current(memory.copies, seen.facts)
+    if not (memory.copies and found and found.odd):
+        return
+    fresh = [node.address for node in new if node.raft_id not in memory.copies.odd_before]
+    if why := found.against_version(fresh):
+        yield fault("CopyNotWhole", why.removesuffix("."))
+    outdated = {task for one in seen.tasks for task in one.outdated}
+    if not any(n.task in outdated and found.spares(n.address) for n in seen.facts.health.healthy):
+        yield fault(HELD, found.sentence.removesuffix("."))
+
+
+def _data_lost(memory: Memory, facts: Facts) -> Iterator[DeploymentAssessment]:
+    """The server may replace what is lost with an empty copy, and look healthy again."""
+    for node in facts.observation.voters:
+        names = memory.sole_copies.get(str(node.raft_id))
+        if names and not (node.task or node.report):
+            cause = f"the task of {node.address} stopped with the only copy of {comma_list(names)}"
+            yield fault("DataLost", cause, "Restore that from a backup, with more replicas.")
+
+
+def _late(
+    poll: Poll, seen: Observation, record: Record, limits: Limits
+) -> DeploymentAssessment | None:
+    waits_for = poll.waits_for.rstrip(". ")
+    if seen.at - poll.memory.progress_at >= limits.node_seconds:
+        facts = seen.facts
+        blind = not any(node.report for node in facts.observation.nodes)
+        if blind and limits.managed and facts.capabilities.automatic_promotion:
+            why = "a rollback would stop new tasks that may vote"
+            return fault(HELD, f"no node answers, and {why}: {waits_for}")
+        return fault(
+            "NodeNotReplaced",
+            f"no node was replaced for {limits.node_seconds // 60} minutes: {waits_for}",
+            "Read the new task's log. If it only needs more time, raise node_minutes.",
+        )
+    bakes = len(poll.memory.baked) + bool(poll.memory.bake and not poll.memory.bake.done)
+    if poll.waited >= poll.deadline + limits.bake_seconds * bakes:
+        return fault(
+            FROZEN if is_frozen(seen, record) and not poll.is_rollback else "DeadlinePassed",
+            f"the deployment was still running after {poll.deadline // 60} minutes: {waits_for}",
+            "If it only needs more time, raise deadline_minutes.",
+        )
+    return None
+
+
+def is_frozen(seen: Observation, record: Record) -> bool:
+    """Whether a freeze holds this deployment up."""
+    return bool(seen.frozen) and not (record.ignores_freeze or record.ungated)
+
+
+def why_locks_run_out(seen: Observation) -> str:
+    """Say which outdated tasks have less than half of their lock's time left; empty: none has.
+
+    Locks are renewed long before that. But ECS may refuse it for an outdated task, and then stops
+    all old voters when their locks expire.
+    """
+    facts, outdated = seen.facts, {task for one in seen.tasks for task in one.outdated}
+    left = {
+        node.address: (node.locked_until or 0) - seen.at
+        for node in facts.observation.nodes
+        if node.task in outdated and is_ours(node, seen.at) and node.role is not RaftRole.LEARNER
+    }
+    if not (short := sorted(at for at in left if left[at] < facts.policy.lock_minutes * 30)):
+        return ""
+    hours = min(left.values()) / 3600
+    return (
+        f"ECS does not renew the lock of {comma_list(short)}, and will stop that voter in "
+        f"{hours:.1f} hours"
+    )
+
+
+def fault(error: str, cause: str, advice: str = "") -> DeploymentAssessment:
+    """Return the assessment that stops a deployment."""
+    return DeploymentAssessment(DeploymentDecision.DANGER, error, cause, advice)

@@ -1,0 +1,63 @@
+"""Watches the voters for half an hour after a new version was deployed.
+
+The bake lasts minutes. A version that fails later fails on its first node first, and the others
+follow by the length of the bake. That leaves time to go back, if somebody is told at once.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.guard.decisions.services import Services
+
+WATCH_SECONDS = 1800
+PAUSE_SECONDS = 40
+"""Between two observations. A node that hangs must show in two of them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Watch:
+    """What is known of the voters since a deployment's end. Tasks are named by their ARNs."""
+
+    deployment: str
+    until: float
+    irreversible: bool = False
+    voters: tuple[str, ...] = ()
+    """The tasks that were seen healthy. One that is still starting has not failed."""
+    unwell: tuple[str, ...] = ()
+    """Those of them that were not healthy in the observation at ``unwell_at``."""
+    unwell_at: float = 0.0
+    failure: str = ""
+    """What has happened to the first voter that failed."""
+
+    def is_on(self, now: float) -> bool:
+        """Whether the voters must still be observed."""
+        return not self.failure and now < self.until
+
+
+def observed(watch: Watch, facts: Facts, services: Services) -> Watch | None:
+    """Return the watch after one observation; ``None``: it is over. A failure is remembered until
+    the cluster is whole, and ECS remembers no failed task."""
+    seen, healthy = facts.observation, {str(node.task) for node in facts.health.healthy}
+    current = [(one.name, task) for one in services for task in one.current]
+    if not watch.is_on(seen.at):
+        troubled = any(
+            task.failure or (task.wanted and task.arn not in healthy) for _, task in current
+        )
+        return watch if watch.failure and (troubled or seen.at < watch.until) else None
+    voters = [(name, task) for name, task in current if task.arn in {*watch.voters, *healthy}]
+    for name, task in voters:
+        if task.failure:
+            return replace(watch, failure=f"a task of {name} stopped: {task.failure.reason}")
+    if not any(node.report for node in seen.nodes):  # the fault may be that of our network
+        return watch
+    unwell = {task.arn: name for name, task in voters if task.wanted and task.arn not in healthy}
+    lasting = [node for node in seen.nodes if node.task in unwell and node.task in watch.unwell]
+    if lasting and seen.at - watch.unwell_at >= PAUSE_SECONDS / 2:
+        node = min(lasting, key=lambda one: (one.report is not None, one.address))
+        why = facts.health.complaints.get(node.address) or "does not follow a leader"
+        return replace(watch, failure=f"{node.address} of {unwell[str(node.task)]} {why}")
+    since = watch.unwell_at if lasting or not unwell else seen.at
+    known = tuple(sorted(task.arn for _, task in voters))
+    return replace(watch, voters=known, unwell=tuple(sorted(unwell)), unwell_at=since)

@@ -1,0 +1,317 @@
+"""Reads and updates the ECS services of one cluster, and finds members that are listed by name."""
+
+from __future__ import annotations
+
+import ipaddress
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
+from quorumshift.adapters.aws.client import chunks, code, every, message, missing_action
+from quorumshift.adapters.aws.ecs.instances import has_static_port
+from quorumshift.adapters.aws.ecs.service import (
+    EcsService,
+    TaskListing,
+    TaskLocks,
+    list_tasks,
+    own_address,
+)
+from quorumshift.adapters.connection import endpoint
+from quorumshift.domain.cluster.observation import Colour, RaftView
+from quorumshift.domain.deployment.progress import Alarm, TaskFailure
+from quorumshift.domain.errors import DeploymentRefused, MissingResource, Transient
+from quorumshift.domain.text import one_line
+from quorumshift.guard import images
+from quorumshift.guard.decisions.services import RanTask, ServiceState, ServiceTasks, Target
+from quorumshift.guard.decisions.versions import Version
+from quorumshift.ports.raft import RaftControl
+from quorumshift.ports.tasks import GreenTask, Roster
+
+_AT_ONCE = 10
+"""The most services that one call of DescribeServices takes."""
+TOO_MANY = "active deployments exist"
+"""ECS refuses a sixth unfinished deployment with these words (aws/containers-roadmap 2836)."""
+_END_ONE = (
+    " A deployment is unfinished while it has a task, also a locked one. Finish the last one with "
+    "`quorumshift resume`, or end it with `quorumshift stop`"
+)
+_STARTING = ("PROVISIONING", "PENDING")
+Listings = Mapping[str, TaskListing]
+"""By service."""
+
+
+def _task_sets(service: Mapping[str, Any]) -> list[dict[str, Any]]:
+    return [{**one, "externalId": one["id"]} for one in service.get("deployments") or ()]
+
+
+class Fleet:
+    """Implements ``ports.TaskDiscovery`` for all services of a cluster.
+
+    While tasks are outdated they are blue, and the current ones are green. Between deployments all
+    are blue.
+    """
+
+    def __init__(
+        self,
+        ecs: Any,
+        cluster: str,
+        services: Sequence[str],
+        container: str,
+        *aliases: str,
+        locate: Callable[[Mapping[str, Any]], str] = lambda task: "",
+    ) -> None:
+        """``aliases``, ``locate``: see :class:`EcsService`."""
+        self._ecs, self._cluster = ecs, cluster
+        self._each = {
+            one: EcsService(ecs, cluster, one, container, _task_sets, aliases, locate)
+            for one in services
+        }
+        self._first = self._each[services[0]]
+        self._containers, self._planned = (container, *aliases), dict[str, Version]()
+
+    def present(self) -> tuple[tuple[ServiceState, ...], tuple[str, ...]]:
+        """The active services in the configured order, and the names of the others."""
+        found = {
+            one["serviceName"]: ServiceState(one)
+            for some in chunks(list(self._each), _AT_ONCE)
+            for one in self._ecs.describe_services(
+                cluster=self._cluster, services=some, include=["TAGS"]
+            )["services"]
+            if one.get("status") == "ACTIVE"
+        }
+        missing = tuple(name for name in self._each if name not in found)
+        return tuple(found[name] for name in self._each if name in found), missing
+
+    def services(self) -> tuple[ServiceState, ...]:
+        """All of them, in the configured order. Raises ``MissingResource``."""
+        services, missing = self.present()
+        if missing:
+            raise MissingResource(
+                f"there is no active service {missing[0]} in the cluster {self._cluster}; correct "
+                "cluster.services or names.service, and deploy the stack"
+            )
+        return services
+
+    def survey(self) -> tuple[ServiceState, ...]:
+        """All of them with their tasks. The policy for an earlier release's `stop` allows no task
+        to be read; then the revisions alone must do."""
+        services, names = self.services(), list(self._each)
+        try:
+            read = list_tasks(self._ecs, self._cluster, names, with_locks=False)
+        except ClientError as error:
+            if not missing_action(error):
+                raise
+            return services
+        return self.with_tasks(services, dict(zip(names, read, strict=True)))
+
+    def with_tasks(
+        self, services: Sequence[ServiceState], read: Listings
+    ) -> tuple[ServiceState, ...]:
+        """Add to the services what was read of their tasks."""
+
+        def oldest_first(name: str) -> list[dict[str, Any]]:
+            return sorted(read[name].tasks, key=lambda task: str(task.get("createdAt")))
+
+        return tuple(
+            replace(
+                one,
+                tasks=tuple(self._ran(one.name, task) for task in oldest_first(one.name)),
+                planned=self.planned(one.primary.revision),
+            )
+            for one in services
+        )
+
+    def _ran(self, service: str, task: dict[str, Any]) -> RanTask:
+        status = task.get("lastStatus")
+        exited = any("exitCode" in one for one in task.get("containers") or ())
+        starting = status in _STARTING or task.get("stopCode") == "TaskFailedToStart"
+        return RanTask(
+            arn=str(task["taskArn"]),
+            version=images.pulled(self.planned(task["taskDefinitionArn"]), task),
+            address=own_address(task),
+            wanted=task.get("desiredStatus") != "STOPPED",
+            started=exited or not starting,
+            healthy=status == "RUNNING" and task.get("healthStatus") != "UNHEALTHY",
+            failure=self._each[service].failure_of(task),
+        )
+
+    def planned(self, revision: str) -> Version:
+        """What a revision (ARN) says of its version; nothing if it was deleted."""
+        if revision not in self._planned:  # a revision never changes
+            try:
+                version = images.planned(revision, self.definition(revision), self._containers)
+            except ClientError as error:
+                if code(error) not in ("ClientException", "InvalidParameterException"):
+                    raise
+                version = Version(revision)
+            self._planned[revision] = version
+        return self._planned[revision]
+
+    def listings(
+        self, names: Sequence[str], known: Mapping[str, Sequence[str]] | None = None
+    ) -> Listings:
+        """Read the tasks of these services. ``known``: see :func:`list_tasks`."""
+        return dict(zip(names, list_tasks(self._ecs, self._cluster, names, known), strict=True))
+
+    def described(self, listed: Mapping[str, Sequence[str]], running: Sequence[str]) -> Listings:
+        """Like :meth:`listings`, for tasks that were listed before. Only ``running`` ones can be
+        protected."""
+        reader = TaskLocks(self._ecs, self._cluster)
+        locks = reader.protected_until(running)
+        return dict(zip(listed, reader.listings([*listed.values()], locks), strict=True))
+
+    def tasks(
+        self, services: Sequence[ServiceState], *, deploying: bool, read: Listings | None = None
+    ) -> tuple[Roster, tuple[ServiceTasks, ...]]:
+        """The tasks of all services, and of each one. ``read``: if they have been read."""
+        read = read or self.listings([one.name for one in services])
+        rosters = [
+            self._each[one.name].roster_of(read[one.name], dict(one.described), None)
+            for one in services
+        ]
+        each = tuple(
+            ServiceTasks(
+                name=service.name,
+                desired=roster.desired,
+                tasks=frozenset(task.arn for task in roster.tasks),
+                outdated=frozenset(t.arn for t in roster.tasks if t.colour is not Colour.BLUE),
+                surges=service.surges and not any(map(has_static_port, read[service.name].tasks)),
+            )
+            for service, roster in zip(services, rosters, strict=True)
+        )
+        outdated = frozenset().union(*(one.outdated for one in each))
+        current = Colour.GREEN if deploying or outdated else Colour.BLUE
+        joined = Roster(
+            tasks=tuple(
+                replace(task, colour=Colour.BLUE if task.arn in outdated else current)
+                for roster in rosters
+                for task in roster.tasks
+            ),
+            desired=sum(roster.desired for roster in rosters),
+            steady=not outdated and all(len(one.tasks) == one.desired for one in each),
+            stopping=tuple(address for roster in rosters for address in roster.stopping),
+            replacement=rosters[0].replacement if rosters else None,
+            scaled_in=rosters[0].scaled_in if len(rosters) == 1 else None,
+            unreadable=tuple(tag for roster in rosters for tag in roster.unreadable),
+        )
+        return joined, each
+
+    def roster(self, deployment: str | None) -> Roster:
+        """See ``ports.TaskDiscovery``."""
+        return self.tasks(self.services(), deploying=deployment is not None)[0]
+
+    def running(self, deployment: str) -> tuple[GreenTask, ...]:
+        """What the current tasks run."""
+        each = ((self._each[one.name], one.primary.id) for one in self.services())
+        return tuple(task for service, primary in each for task in service.running(primary))
+
+    def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
+        """The current tasks that failed."""
+        return tuple(task for one in self.survey() for task in one.failures(one.primary.id))
+
+    def revisions(self) -> dict[str, str]:
+        """Address of a running task → ARN of its task definition."""
+        return {at: arn for one in self._each.values() for at, arn in one.revisions().items()}
+
+    def live(self) -> str:
+        """ARN of the first service's primary revision."""
+        return self._first.live()
+
+    def digest(self, revision: str) -> str:
+        """The digest that the first service runs with this revision; empty: none."""
+        return self._first.digest(revision)
+
+    def definition(self, revision: str) -> Mapping[str, Any]:
+        """A task definition, as ECS describes it."""
+        return self._ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
+
+    def deploy(
+        self, service: str, revision: str, changes: Mapping[str, Any] | None = None
+    ) -> Target:
+        """Start a deployment of one service. ``changes``: further parameters of UpdateService.
+        Raises ``DeploymentRefused``."""
+        try:
+            answer = self._ecs.update_service(
+                cluster=self._cluster,
+                service=service,
+                taskDefinition=revision,
+                forceNewDeployment=True,
+                **(changes or {}),
+            )
+        except ClientError as error:
+            raise DeploymentRefused(
+                f"ECS refused to deploy {revision.rpartition('/')[2]} to the service {service}: "
+                f"{message(error)}{_END_ONE if TOO_MANY in message(error) else ''}"
+            ) from error
+        primary = ServiceState(answer["service"]).primary
+        if primary.revision != revision:
+            raise Transient(f"ECS does not show the new deployment of {service} yet; try again")
+        return primary
+
+    def abandon(self, service: str) -> bool:
+        """Have ECS roll back the service's running deployment. Returns whether there was one."""
+        which: dict[str, Any] = {"cluster": self._cluster, "service": service}
+        listing, running = self._ecs.list_service_deployments, ["PENDING", "IN_PROGRESS"]
+        try:
+            found = list(every(listing, "serviceDeployments", status=running, **which))
+            for one in found:
+                self._ecs.stop_service_deployment(
+                    serviceDeploymentArn=one["serviceDeploymentArn"], stopType="ROLLBACK"
+                )
+        except ClientError as error:  # it has ended, or ECS cannot do that for this service
+            print(one_line(f"ECS does not roll {service} back: {message(error)}"), file=sys.stderr)
+            return False
+        return bool(found)
+
+
+@dataclass(frozen=True, slots=True)
+class NamedAlarms:
+    """Implements ``ports.AlarmReader`` for the alarms of ``alarms.own``."""
+
+    cloudwatch: Any
+    names: tuple[str, ...]
+
+    def describe(self) -> tuple[Alarm, ...]:
+        """Read the state of each."""
+        return alarms_of(self.cloudwatch, AlarmConfiguration(self.names, off=False))
+
+
+class NamedMembers:
+    """Wraps a ``ports.RaftControl`` whose members are listed by DNS name. A member is at the
+    address of the task that reports its id. Otherwise it keeps its name, and has no task."""
+
+    def __init__(self, raft: RaftControl) -> None:
+        self._raft = raft
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._raft, name)
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        """Ask all addresses at once."""
+        view = self._raft.observe(addresses)
+        at = {one.raft_id: address for address, one in view.reports.items() if _is_ip(address)}
+        members = tuple(
+            one if _is_ip(one.address) else replace(one, address=at.get(one.raft_id, one.address))
+            for one in view.members
+        )
+        reports = {
+            address: one
+            for address, one in view.reports.items()
+            if _is_ip(address) or one.raft_id not in at
+        }
+        # That its task may be gone matters only to whoever would remove it.
+        harmless = {one.why_not_located() for one in view.members}
+        unknown = tuple(text for text in view.unknown if text not in harmless)
+        return replace(view, members=members, reports=reports, unknown=unknown)
+
+
+def _is_ip(address: str) -> bool:
+    try:
+        ipaddress.ip_address(endpoint(address)[0])
+    except ValueError:
+        return False
+    return True

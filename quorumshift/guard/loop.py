@@ -1,0 +1,414 @@
+"""Observes the cluster, asks the decision, and carries it out. An execution, the repair loop and
+the reconcilers all do that with :class:`Guard`."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from quorumshift import registry
+from quorumshift.domain.cluster.matching import wait_after_scale_in
+from quorumshift.domain.cluster.observation import ClusterObservation, Node
+from quorumshift.domain.deployment.approval import Pause
+from quorumshift.domain.deployment.poll import assess_deployment
+from quorumshift.domain.deployment.progress import Alarm, HookResult
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.locks import locked_votes, our_locks
+from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.messages.notice import waits_between_nodes
+from quorumshift.domain.recovery.periodic import RENEW_BELOW
+from quorumshift.domain.request.freeze import why_frozen
+from quorumshift.domain.rules import Rule
+from quorumshift.domain.text import one_line
+from quorumshift.guard.decisions.cache import Cache
+from quorumshift.guard.decisions.copies import Compared
+from quorumshift.guard.decisions.decision import Decision, decide, place_of
+from quorumshift.guard.decisions.events import Straggling, Updated
+from quorumshift.guard.decisions.identity import Identity, identity_of, recognised
+from quorumshift.guard.decisions.memory import MOST_ITEMS, WAIT, DoneStep, Limits, Observation, Poll
+from quorumshift.guard.decisions.record import Record
+from quorumshift.guard.decisions.services import ServiceState
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.verdict import FROZEN
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
+    from quorumshift.domain.cluster.policy import Capabilities
+    from quorumshift.guard.fleet import Listings
+    from quorumshift.guard.records import RollingDeployments
+    from quorumshift.ports.deployments import AlarmReader
+    from quorumshift.ports.system import Notifier
+    from quorumshift.usecases.observer import Observer
+    from quorumshift.usecases.own_checks import OwnChecks
+
+LONGEST_POLL = 80
+"""Seconds; the function may run for 290, which leaves time for a last step or the checks."""
+PAUSE, IDLE = 1.0, 10.0
+"""Seconds before the next observation: while a node is replaced, and while somebody is awaited."""
+_RETRY, _QUIET, _BAKING = 0.2, 2.0, 5.0
+"""The same after Raft has refused a step, when nothing has happened lately, and during the bake."""
+_SOON = 0.01
+"""The shortest pause. None would keep a poll from ending with its news."""
+_FRESH_SECONDS = 5.0
+"""No step is done on an older observation."""
+_WAITS_FOR_TIME = (Rule.STABILISING, Rule.BAKING, Rule.APPROVAL, Rule.FREEZE)
+"""While one of these holds, an invocation describes unchanged tasks only once."""
+_ALL = tuple(StepKind)
+_MOST_EARLY = 60
+"""How many polls of an execution may end before their time."""
+_WAITS = (("Terraform", 20), ("CloudFormation", 180))
+"""Who may wait for a steady state, and for how many minutes by default (the AWS provider's
+``aws_ecs_service``, "Timeouts"; ECS Developer Guide, "Task scale-in protection")."""
+
+
+@dataclass
+class Guard:
+    """The ports of one invocation. ``apply``: tries a step once."""
+
+    deployments: RollingDeployments
+    dialect: Capabilities
+    observer: Observer
+    apply: Callable[[Step, ClusterObservation], None]
+    protection: EcsTaskProtection
+    alarms: AlarmReader
+    own_checks: OwnChecks | None
+    notifier: Notifier
+
+    def __post_init__(self) -> None:
+        self.settings, self.clock = (settings := self.deployments.settings), self.deployments.clock
+        self.store, kind = self.deployments.store, registry.server_kind(settings.dialect)
+        self.limits = Limits(
+            settings.manages_members,
+            settings.node_minutes * 60,
+            settings.node_bake_seconds,
+            settings.roll_back_others,
+            self.observer.compares,
+            kind.requests(settings),
+            kind.one_way(settings),
+        )
+        self.votes_by_itself = settings.manages_members and self.dialect.automatic_promotion
+        self._identity: Identity | None = None
+        self._read: Listings = {}
+        self._alarms_at, self._renewed, self._migrates = 0.0, False, True
+
+    def poll(self, last: Poll, seconds: int) -> Poll:
+        """Follow a deployment for ``seconds``, or until a node is done or the phase changes."""
+        poll, until = last, self.clock.now() + min(seconds, LONGEST_POLL)
+        while True:
+            try:
+                poll, pause = self._iterate(poll)
+            except Transient as error:
+                waited = int(self.clock.now() - poll.memory.began)
+                poll = replace(poll, at=self.clock.now(), waited=waited, unseen=str(error))
+                poll = replace(poll, meaning=assess_deployment(poll, self.settings.policy))
+                pause = IDLE
+                self.sweep_without_state()
+            news = (poll.memory.left, poll.checks, poll.phase)
+            if poll.meaning != WAIT or self.clock.now() >= until:
+                return poll
+            is_news = news != (last.memory.left, last.checks, last.phase)
+            # If the execution is stopped now, no next poll would remove the released member.
+            released = any(one.kind is StepKind.RELEASE for one in poll.steps[-1:])
+            may_end = pause and not (released and self.limits.managed)
+            if may_end and is_news and poll.early < _MOST_EARLY:
+                return replace(poll, early=poll.early + 1)
+            self.clock.sleep(pause)
+
+    def _iterate(self, last: Poll, *, thorough: bool = False) -> tuple[Poll, float]:
+        """Observe, decide and act once. ``thorough``: list the tasks, whatever the cache has."""
+        fleet, now = self.deployments.fleet, self.clock.now()
+        services = fleet.services()
+        known = last.cache.unchanged(services, now) if last.cache else {}
+        thorough |= len(known) < len(services) or not last.cluster
+        thorough |= bool(last.steps) and now - last.steps[-1].at < PAUSE  # another one may follow
+        stored, cache, checks = self._load(last, thorough=thorough)
+        if self.clock.now() - now > _FRESH_SECONDS:  # the table took long
+            services, known, thorough = fleet.services(), {}, True
+        if thorough or not last.cluster:
+            read = fleet.listings([one.name for one in services], known)
+            cache = cache.after_listing(services, {n: one.arns for n, one in read.items()}, now)
+        elif not (read := self._read if last.rule in _WAITS_FOR_TIME else {}):
+            read = fleet.described(known, [node.task for node in last.cluster.nodes if node.task])
+        self._read = read
+        self._identity, state = cache.identity, self.deployments.resolved(cache.over(stored))
+        gates: dict[str, Any] = {}
+        if state.record and state.record.id != cache.record.id:
+            gates["later"], stored, state = state.record.id, None, State.of(cache.record)
+        if not last.is_rollback:
+            alarms = () if cache.record.ungated else self._alarms(last, thorough=thorough)
+            gates.update(alarms=alarms, checks=checks)
+        seen = self._observe(state, services, read, follows=True, **gates)
+        decision = decide(seen, replace(last, cache=cache), self.limits)
+        lacks = cache.unsaved and stored is not None
+        if not (thorough or (decision.only_waits(seen) and not lacks)):
+            last = replace(last, cache=cache, checks=decision.poll.checks)
+            return self._iterate(last, thorough=True)
+        if not (saved := self.deployments.save(stored, decision.state)):
+            return replace(last, cache=cache, meaning=WAIT), _SOON  # decide again, on the new one
+        if stored or decision.state != state:
+            cache = saved.kept_in(cache)
+        if stored and saved.unsaved:
+            cache = replace(cache, read_at=self.clock.now() + LONGEST_POLL)
+        cache = self._deploy(seen, decision, cache)
+        poll, pause = self.carry_out(
+            seen, replace(decision, poll=replace(decision.poll, cache=cache))
+        )
+        return replace(poll, cache=replace(poll.cache or cache, identity=self._identity)), pause
+
+    def _load(
+        self, last: Poll, *, thorough: bool
+    ) -> tuple[State | None, Cache, tuple[HookResult, ...]]:
+        """Return the stored state, the cache, and the answers to checks and approvals. If the table
+        does not answer there is no state, and the deployment goes on by what ECS shows."""
+        cache, own, store = last.cache, last.deployment.id, self.store
+        if cache and self.clock.now() < cache.read_at:
+            return None, cache, ()
+        try:
+            stored, self._migrates = store.load(migrates=self._migrates), False
+            if cache is None or last.rule is Rule.CLUSTER_UNKNOWN:  # it may be accepted now
+                identity = store.identity.read() or Identity()
+                cache = (
+                    replace(cache, identity=identity) if cache else Cache(self._own(own), identity)
+                )
+            if last.rule is Rule.APPROVAL:
+                return stored, cache, store.evidence.read(own)
+            return (
+                stored,
+                cache,
+                store.evidence.stored(own) if thorough and not last.is_rollback else (),
+            )
+        except Transient:
+            if cache is None:
+                raise
+            # A call that gets no answer takes seconds, so the next steps do without.
+            return None, replace(cache, read_at=self.clock.now() + LONGEST_POLL), ()
+
+    def _own(self, deployment: str) -> Record:
+        if record := self.deployments.find(deployment):
+            return record
+        raise Transient(f"the guard's table has no record of {deployment}")
+
+    def _deploy(self, seen: Observation, decision: Decision, cache: Cache) -> Cache:
+        """Update the services that the decision names. Returns the cache after that."""
+        deployments, own = self.deployments, cache.record.id
+        if decision.rolls_back:
+            return deployments.apply(Straggling(own), cache).kept_in(cache)
+        for service in (one for one in seen.services if one.name in decision.unpins):
+            revision = deployments.pinner.unpinned(service.primary.revision)
+            updated = Updated(own, {service.name: deployments.fleet.deploy(service.name, revision)})
+            cache = deployments.apply(updated, cache).kept_in(cache)
+        return cache
+
+    def _alarms(self, last: Poll, *, thorough: bool) -> tuple[Alarm, ...]:
+        """``DescribeAlarms`` allows 9 calls a second, and no alarm's period is under ten."""
+        if not thorough and self.clock.now() - self._alarms_at < IDLE:
+            return last.alarms
+        self._alarms_at = self.clock.now()
+        return self.alarms.describe()
+
+    def observe(self, state: State) -> Observation:
+        """Read everything for one decision without an execution."""
+        fleet = self.deployments.fleet
+        if self._identity is None:  # before the nodes are asked, or their log could look shorter
+            self._identity = self.store.identity.read() or Identity()
+        services, missing = fleet.present()
+        read = fleet.listings([one.name for one in services])
+        return self._observe(state, services, read, follows=False, missing=missing)
+
+    def _observe(
+        self,
+        state: State,
+        services: tuple[ServiceState, ...],
+        read: Listings,
+        *,
+        follows: bool,
+        **more: Any,
+    ) -> Observation:
+        """Ask the nodes. ``follows``: an execution follows the record. ``more``: further fields."""
+        fleet, settings = self.deployments.fleet, self.settings
+        roster, each = fleet.tasks(services, deploying=follows, read=read)
+        cluster = self.observer.of_roster(roster)
+        if not (follows or any(one.outdated for one in each)):
+            cluster = wait_after_scale_in(cluster, roster.scaled_in, settings.policy)
+        facts = derive_facts(cluster, self.dialect, settings.policy)
+        static = () if settings.manages_members else each
+        facts = replace(facts, observation=recognised(facts, self._identity or Identity(), static))
+        frozen = why_frozen(settings.freezes, settings.freeze_time_zone, self.clock.now())
+        services = fleet.with_tasks(services, read)
+        return Observation(facts, services, each, state.knowing(services), frozen=frozen, **more)
+
+    def sweep(
+        self, state: State, failed: list[str], kinds: Collection[StepKind] = _ALL
+    ) -> tuple[Observation, Decision]:
+        """Do the steps of these ``kinds`` that are safe beside any other actor. Adds those that
+        fail to ``failed``."""
+        tried = set()
+        while True:
+            seen = self.observe(state)
+            decision = decide(seen, Poll.without_execution(seen.at), self.limits)
+            step = decision.move.step
+            if not (step and step.kind in kinds and decision.move.shared) or step in tried:
+                self.renew(seen)
+                return seen, decision
+            tried.add(step)
+            if not (after := self.act(decision.poll, step, seen)[0]).steps:
+                failed.append(after.waits_for)
+
+    def sweep_without_state(self, kinds: Collection[StepKind] = _ALL) -> None:
+        """Sweep with ECS and the nodes alone, because another service may not answer."""
+        known, self._identity = self._identity, self._identity or Identity()
+        with contextlib.suppress(Transient):
+            self.sweep(State(), [], kinds)
+        self._identity = known
+
+    def remember(self, seen: Observation, *, always: bool = False) -> None:
+        """Store which cluster is guarded, if its members have changed. ``always``: also to store
+        how far its log is."""
+        found, known = identity_of(seen.facts), self._identity or Identity()
+        if found and (always or found.members != known.members):
+            self.store.identity.write(found)
+            self._identity = found
+
+    def _loses_identity(self, step: Step, seen: Observation) -> bool:
+        """Whether the step removes the last known member of a cluster without an id."""
+        known = self._identity.members if self._identity and not self._identity.cluster else ()
+        left = {node.raft_id for node in seen.facts.observation.voters if node.raft_id in known}
+        return step.kind is StepKind.REMOVE and left == {step.raft_id}
+
+    def renew(self, seen: Observation) -> None:
+        """Renew the locks that have run for a while, once in an invocation. A refusal must hold up
+        no step: the decision sees that the locks run out."""
+        cluster, minutes = seen.facts.observation, self.settings.policy.lock_minutes
+        due = {
+            str(node.task)
+            for node in (*our_locks(cluster), *locked_votes(cluster))
+            if (node.locked_until or 0) - cluster.at <= minutes * 60 * RENEW_BELOW
+        }
+        if due and not self._renewed:
+            self._renewed = True
+            try:
+                self.protection.lock(sorted(due), minutes)
+            except (ChangeRefused, Transient) as error:
+                print(one_line(f"the locks were not renewed: {error}"))
+
+    def carry_out(self, seen: Observation, decision: Decision) -> tuple[Poll, float]:
+        """Do what was decided. Returns the state after it, and the pause until the next one."""
+        poll, record, move = decision.poll, decision.state.record, decision.move
+        if poll.meaning != WAIT:
+            return poll, 0
+        if move.step:
+            if self._loses_identity(move.step, seen):
+                self.remember(seen)
+            return self.act(poll, move.step, seen)
+        self.renew(seen)
+        if move.compare and (found := self.observer.compare(seen.facts.observation)):
+            compared = Compared.after(poll.memory.copies, found, seen.facts, self.clock.now())
+            return replace(poll, memory=replace(poll.memory, copies=compared)), 0
+        poll = self._if_table_answers(poll, lambda: self.remember(seen))
+        if record and poll.deployment.id:
+            if decision.check:
+                return self._check(poll, record, decision.check), 0
+            if decision.ask:
+                poll = self._ask(poll, decision.ask)
+            if poll.rule is Rule.FREEZE:
+                text = f"{seen.frozen}. It goes on afterwards."
+                poll = self._notify_once(poll, FROZEN, "paused", text)
+            poll = self._warn_of_waits(poll, record)
+        return poll, self._pause(poll, at_rest=move.at_rest)
+
+    def _if_table_answers(self, poll: Poll, write: Callable[[], None]) -> Poll:
+        """Do a write that no step needs. Returns the poll, which notes if it has failed."""
+        if poll.cache and self.clock.now() < poll.cache.read_at:
+            return poll
+        try:
+            write()
+        except Transient:
+            later = self.clock.now() + LONGEST_POLL
+            return replace(poll, cache=poll.cache and replace(poll.cache, read_at=later))
+        return poll
+
+    def act(self, poll: Poll, step: Step, seen: Observation) -> tuple[Poll, float]:
+        """Try a step once. If it fails, ``waits_for`` says why."""
+        try:
+            if step.kind is not StepKind.LOCK and self.clock.now() - seen.at > _FRESH_SECONDS:
+                raise Transient("the nodes took too long to answer")
+            self.apply(step, seen.facts.observation)
+        except (ChangeRefused, Transient) as error:
+            poll = replace(poll, waits_for=f"{step.kind} {step.address} failed: {error}")
+            return poll, _RETRY if isinstance(error, Transient) else PAUSE
+        done = DoneStep(self.clock.now(), step.kind, step.address, step.reason)
+        if poll.steps and replace(poll.steps[-1], at=done.at) == done:
+            return poll, self._pause_after(poll.steps[-1])  # ECS or Raft does not show it yet
+        return replace(poll, steps=(*poll.steps, done)[-MOST_ITEMS:]), 0
+
+    def _pause(self, poll: Poll, *, at_rest: bool) -> float:
+        """Seconds until the next observation. One falls on the end of each timed wait."""
+        memory, now = poll.memory, self.clock.now()
+        stable_at = memory.steady_since + self.settings.policy.stabilisation_seconds
+        if poll.at < stable_at:
+            return min(PAUSE, max(_SOON, stable_at - now))
+        if at_rest and poll.rule is Rule.BAKING and memory.bake:
+            return min(_BAKING, max(_SOON, memory.bake.since + self.limits.bake_seconds - now))
+        if at_rest and poll.rule in (Rule.APPROVAL, Rule.FREEZE):
+            return IDLE
+        changed = (poll.cache.changed_at if poll.cache else now, *(s.at for s in poll.steps[-1:]))
+        if now - max(changed) >= IDLE:
+            return _QUIET
+        return self._pause_after(poll.steps[-1]) if poll.steps else PAUSE
+
+    def _pause_after(self, step: DoneStep) -> float:
+        """Raft shows a change within moments, and a new voter has no lock until we have seen it."""
+        if step.kind in (StepKind.LOCK, StepKind.RELEASE):
+            return PAUSE
+        return min(PAUSE, max(_RETRY, (self.clock.now() - step.at) / 4))
+
+    # The team's checks, approvals and messages
+
+    def _check(self, poll: Poll, record: Record, node: Node) -> Poll:
+        """Run the team's own checks on a new voter, and log the result."""
+        checked = (*poll.memory.checked, str(node.task))
+        joined = "is ready" if poll.cluster and poll.cluster.declared else "has got its vote"
+        found = HookResult(f"Node {len(checked)}", True, f"{node.address} {joined}.")
+        if own := self.own_checks:
+            url = f"http://{node.address}:{self.settings.port}"
+            found = replace(own, test_url=url).ask(record.deployment(), found)
+        poll = self._if_table_answers(poll, lambda: self.store.evidence.write(record.id, found))
+        memory = replace(poll.memory, checked=checked)
+        return replace(poll, checks=(*poll.checks, found), memory=memory)
+
+    def _ask(self, poll: Poll, pause: Pause) -> Poll:
+        text, deployment = f"It waits for your approval {place_of(pause)}.", poll.deployment.id
+        asking = HookResult(f"Pause {pause.name}", True, text, {pause.asks: ""})
+        self.store.evidence.write(deployment, asking)
+        poll = self._notify_once(poll, pause.name, "waits for your approval", text, pause)
+        return replace(poll, checks=(*poll.checks, asking))
+
+    def _warn_of_waits(self, poll: Poll, record: Record) -> Poll:
+        """Notify before the tool that may have started the deployment stops waiting for it."""
+        memory = poll.memory
+        if not record.foreign or not memory.left or poll.is_rollback:
+            return poll
+        taken = poll.at - min((one.at for one in record.targets.values()), default=record.began)
+        baked = min(self.limits.bake_seconds, poll.at - memory.bake.since) if memory.bake else 0
+        needed = taken + (taken - baked) * memory.left / len(memory.checked or [0])
+        for tool, minutes in _WAITS:
+            if max(needed if memory.checked else 0, taken / 0.75) >= minutes * 60 > taken:
+                text = (
+                    f"If {tool} started it, {tool} may stop waiting in {minutes - taken / 60:.0f} "
+                    f"minutes, and {memory.left} nodes are left. The cluster is guarded all the "
+                    "same, also in a rollback."
+                )
+                poll = self._notify_once(poll, tool, "takes long", text)
+        return poll
+
+    def _notify_once(
+        self, poll: Poll, key: str, title: str, text: str, pause: Pause | None = None
+    ) -> Poll:
+        if key in poll.memory.notified:
+            return poll
+        found = waits_between_nodes(self.settings.service, poll.deployment.id, title, text, pause)
+        self.notifier.publish(found.subject, found.message)
+        return replace(poll, memory=replace(poll.memory, notified=(*poll.memory.notified, key)))

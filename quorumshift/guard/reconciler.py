@@ -1,0 +1,425 @@
+"""Guards the cluster while no execution of ``deploy`` does: at rest, and in a hold.
+
+Events and the schedule both lead to :meth:`Reconciler.run`. Several calls may run at once, so it
+does only the steps that are safe beside any other actor. For the rest it starts an execution: of
+``deploy`` to follow a deployment or to replace nodes that AWS is going to stop, or of the repair
+loop. Only one caller succeeds with that.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from quorumshift.domain.cluster.health import alarms
+from quorumshift.domain.cluster.replacement import ReplacementProgress
+from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum
+from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.maintenance.plan import DUE, DuePlan
+from quorumshift.domain.messages import notice
+from quorumshift.domain.recovery.gaps import (
+    MEMBERSHIP_UNKNOWN,
+    QUORUM_LOST,
+    Gap,
+    find_gaps,
+    first_expiry,
+)
+from quorumshift.domain.recovery.periodic import RENEW_BELOW
+from quorumshift.domain.rules import Rule
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.decision import Decision, decide
+from quorumshift.guard.decisions.drains import done_step
+from quorumshift.guard.decisions.events import AtRest, Condemned, Orphaned, Unwatched
+from quorumshift.guard.decisions.life import ORPHANED
+from quorumshift.guard.decisions.memory import Observation, Poll
+from quorumshift.guard.decisions.nodes import health_text
+from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status, id_for
+from quorumshift.guard.decisions.services import Services, unsettled
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.verdict import why_locks_run_out
+from quorumshift.guard.decisions.watch import PAUSE_SECONDS, WATCH_SECONDS
+from quorumshift.guard.loop import IDLE, LONGEST_POLL, Guard
+from quorumshift.guard.starting import FOLLOW, RESTART, owner_of
+from quorumshift.usecases.periodic import PeriodicResult
+
+if TYPE_CHECKING:
+    from quorumshift.guard.store import StoredJournal
+    from quorumshift.ports.deployments import ExecutionSequence, LastExecution
+    from quorumshift.usecases.bootstrap import Bootstrapper
+    from quorumshift.usecases.maintenance import Maintainer
+    from quorumshift.usecases.periodic import Alerter
+    from quorumshift.usecases.reconciling import NodeReplacer
+
+REPAIR, WATCH = "repair", "watch"
+"""How the name of an execution of the repair loop begins. One that watches only observes, so it
+keeps no repair from starting."""
+_FOLLOW_REQUEST = json.dumps({FOLLOW: True, "description": "started outside quorumshift"})
+_MOST_POLLS = 1500
+"""Of one execution of the repair loop, whose history is limited. Then the next one goes on."""
+_SLOW_SECONDS, _STUCK_SECONDS = 60, 600
+"""The pause of the repair loop after so long without a step."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reported:
+    """What the periodic reconciler saw and said last."""
+
+    healthy: tuple[str, ...] = ()
+    """The tasks of the healthy voters."""
+    told: int | None = None
+    """How many were healthy by its last message; ``None``: nothing was wrong."""
+    told_at: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class Repairing:
+    """The state of the repair loop. ``pause``: seconds until its next poll."""
+
+    poll: Poll
+    polls: int = 0
+    pause: int = 0
+    done: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Reconciler:
+    """``deploys``, ``repairs``: the executions of ``deploy`` and of the repair loop."""
+
+    guard: Guard
+    deploys: ExecutionSequence
+    repairs: ExecutionSequence
+    maintainer: Maintainer
+    alerter: Alerter
+    replacer: NodeReplacer
+    bootstrapper: Bootstrapper | None
+
+    def run(self, *, scheduled: bool, maintains: bool = True) -> PeriodicResult:
+        """Do what is due. ``scheduled``: the schedule calls, not an event. Only then are the locks
+        renewed, the gaps reported, and a failed execution repeated. ``maintains``: whether to look
+        for nodes that AWS is going to stop."""
+        guard, settings = self.guard, self.guard.settings
+        failed: list[str] = []
+        if scheduled:  # first, because it needs no node, no record, and no other service
+            minutes = settings.policy.lock_minutes
+            failed += guard.protection.renew_all(settings.ecs_services, minutes, RENEW_BELOW)
+        if guard.votes_by_itself:  # a crashing version waits for no table, and for no poll
+            guard.sweep_without_state([StepKind.REMOVE])
+        try:
+            return self._run(failed, scheduled=scheduled, maintains=maintains)
+        except Transient:
+            guard.sweep_without_state()
+            raise
+
+    def _run(self, failed: list[str], *, scheduled: bool, maintains: bool) -> PeriodicResult:
+        guard = self.guard
+        stored = guard.store.load(migrates=True)
+        record = stored.record
+        followed = bool(record and record.is_open and self.deploys.last("RUNNING").running)
+        if followed and not scheduled:
+            return PeriodicResult(("followed",))
+        no_cluster = self.bootstrapper.ensure() if self.bootstrapper else ""
+        state = guard.deployments.resolved(stored)
+        seen, decision = guard.sweep(state, failed, () if followed else tuple(StepKind))
+        guard.remember(seen)
+        seen = self._at_rest(stored, seen, steady=scheduled and self._is_steady(seen))
+        if self.bootstrapper and not (no_cluster or seen.missing):
+            no_cluster = self.bootstrapper.report_loss(seen.facts.observation)
+        found = PeriodicResult((), tuple(failed))
+        if record and not followed and StepKind.DONE in guard.limits.requests:
+            found = self._send_done(found, seen, record)
+        if not (followed or seen.missing):
+            found = self._follow(found, seen, scheduled=scheduled)
+        if not (no_cluster or (record and record.is_open)) and self._needs_repair(decision):
+            found = self._start_repair(found)
+        elif _is_watched(seen):
+            found = self._start_watch(found)
+        if maintains and not (no_cluster or seen.missing):
+            found = self._maintain(found, seen)
+        return self._report(found, seen, quiet=bool(no_cluster)) if scheduled else found
+
+    def _at_rest(self, stored: State, seen: Observation, *, steady: bool = False) -> Observation:
+        """Store what an observation adds to the state, and report a voter that has failed just
+        after its deployment. Returns the observation with the new state."""
+        deployments = self.guard.deployments
+        if seen.missing or not seen.services:
+            return seen
+        state = deployments.outcome(seen.state, AtRest(seen.facts, steady), seen.services).state
+        if (watch := state.watch) and watch.failure and not stored.has_failed_late:
+            text = f"{watch.failure.rstrip('. ')}. {_health(seen)}"
+            found = notice.failed_late(
+                deployments.settings.service, watch.deployment, text, final=watch.irreversible
+            )
+            self.alerter.notify_once(f"failed-late-{watch.deployment}", found)
+        deployments.save(stored, state)  # if another was faster, the next observation will do
+        return replace(seen, state=state)
+
+    def _is_steady(self, seen: Observation) -> bool:
+        """Whether a held version runs on the same healthy voters as in the last periodic run."""
+        if not (seen.record and seen.record.holds(seen.services)):
+            return False
+        last, healthy = self._reported.read(), seen.facts.health.healthy
+        whole = len(healthy) >= seen.facts.observation.desired_voters
+        return whole and last is not None and {*last.healthy} == {node.task for node in healthy}
+
+    @property
+    def _reported(self) -> StoredJournal[Reported]:
+        return self.guard.store.journal(Reported, "health", most=1, audited=False)
+
+    def _send_done(self, found: PeriodicResult, seen: Observation, last: Record) -> PeriodicResult:
+        """Undo the drain of a deployment that has ended halfway. It is tried until a node takes it,
+        and then never again: the operator may switch the same thing off."""
+        stream, ending = self.guard.store.undrained, f"{last.id} {last.status}"
+        step = None if last.is_finished else done_step(seen.facts, "The deployment has ended.")
+        if not step or stream.read() == ending:
+            return found
+        after, _ = self.guard.act(Poll.without_execution(seen.at), step, seen)
+        if not after.steps:
+            return replace(found, failed=(*found.failed, after.waits_for))
+        stream.write(ending)
+        return replace(found, actions=(*found.actions, "sent done"))
+
+    def _maintain(self, found: PeriodicResult, seen: Observation) -> PeriodicResult:
+        busy = bool(unsettled(seen.services) or (seen.record and seen.record.is_open))
+        name = self.maintainer.run(seen.facts, _restart, busy=busy, held=bool(_held(seen)))
+        return _started(found, name) if name else found
+
+    # The repair loop
+
+    def _start_repair(self, found: PeriodicResult) -> PeriodicResult:
+        if (last := self.repairs.last()).running and not last.name.startswith(f"{WATCH}-"):
+            return found
+        return _started(found, self.repairs.start_after(last.name, REPAIR, "{}"))
+
+    def _start_watch(self, found: PeriodicResult) -> PeriodicResult:
+        """Its name follows from the last execution, as a repair's would. If both start at once,
+        the watch must not hide the repair, so it comes only while nothing runs."""
+        if (last := self.repairs.last()).running or self.repairs.last("RUNNING").running:
+            return found
+        return _started(found, self.repairs.start_after(last.name, WATCH, "{}"))
+
+    def _watch(self, last: Repairing) -> Repairing:
+        """Observe once after a deployment. No event tells of a node that hangs."""
+        guard = self.guard
+        if last.polls * PAUSE_SECONDS >= WATCH_SECONDS:
+            guard.deployments.apply(Unwatched())
+            return replace(last, done=True)
+        stored = guard.store.load()
+        seen = self._at_rest(stored, guard.observe(guard.deployments.resolved(stored)))
+        return Repairing(last.poll, last.polls + 1, PAUSE_SECONDS, done=not _is_watched(seen))
+
+    def _needs_repair(self, decision: Decision) -> bool:
+        return decision.move.pending or self._must_watch(decision.poll)
+
+    def _must_watch(self, poll: Poll) -> bool:
+        """A held version may crash at any time. If it votes by itself, each of its tasks leaves a
+        dead voter, and no event may be waited for."""
+        return self.guard.votes_by_itself and poll.rule is Rule.HELD
+
+    def repair(self, last: Repairing | None, execution: str) -> Repairing:
+        """Do one poll of the repair loop. It ends when nothing is left to do, or a deployment has
+        an execution. ``execution``: the name of its own."""
+        guard, clock = self.guard, self.guard.clock
+        last = last or Repairing(Poll.without_execution(clock.now()))
+        if execution.startswith(f"{WATCH}-"):
+            return self._watch(last)
+        if last.polls >= _MOST_POLLS:
+            self.repairs.start_after(execution, REPAIR, "{}")
+            return replace(last, done=True)
+        poll, until = last.poll, clock.now() + LONGEST_POLL
+        while True:
+            try:
+                stored = guard.store.load()
+                seen = self._at_rest(stored, guard.observe(guard.deployments.resolved(stored)))
+            except Transient:
+                guard.sweep_without_state()
+                return replace(last, poll=poll, polls=last.polls + 1, pause=int(IDLE))
+            decision = decide(seen, poll, guard.limits)
+            if (seen.record and seen.record.is_open) or not self._needs_repair(decision):
+                guard.remember(seen)
+                return replace(last, poll=poll, done=True)
+            poll, pause = guard.carry_out(seen, decision)
+            idle = clock.now() - (poll.steps[-1].at if poll.steps else poll.memory.began)
+            stuck = idle >= guard.settings.policy.settle_deadline_seconds
+            if stuck and guard.limits.managed and find_lost_quorum(seen.facts.observation):
+                self.alerter.report_unreconciled(seen.facts.observation, "")
+            if stuck or not decision.move.pending or clock.now() >= until:
+                break
+            clock.sleep(pause)
+        slow = idle >= _STUCK_SECONDS and not self._must_watch(poll)
+        pause = _SLOW_SECONDS if slow else IDLE if stuck or not decision.move.pending else 0
+        return Repairing(replace(poll, cluster=None, verdict=None), last.polls + 1, int(pause))
+
+    # Deployments without an execution
+
+    def _follow(self, found: PeriodicResult, seen: Observation, scheduled: bool) -> PeriodicResult:
+        """Give a deployment an execution, unless it is held."""
+        deployments, state, services = self.guard.deployments, seen.state, seen.services
+        record = state.record
+        if not (state.changed(services) or _held(seen) or (record and record.is_open)):
+            return found
+        if record and record.holds(services) and not (record.frozen and not seen.frozen):
+            why = scheduled and (why_locks_run_out(seen) or self.maintainer.why_hold_must_end())
+            if not (why and self._ends_hold(seen, Condemned(record.id, why, urgent=True))):
+                return found
+            text = f"Deployment {record.id} was held, and is rolled back now: {why}."
+            found, services = replace(found, messages=(text,)), deployments.fleet.survey()
+        # One that was refused or skipped may be newer than one that runs.
+        if (last := self.deploys.last()).running or self.deploys.last("RUNNING").running:
+            return found
+        if record and record.is_open:
+            state, text = self._orphaned(record, state)
+            found = replace(found, messages=(*found.messages, *filter(None, [text])))
+            if (record := state.record) and record.status is Status.HELD:
+                return found
+            services = deployments.fleet.survey()
+        recent = self.guard.clock.now() - (last.stopped or 0.0) < LAG_SECONDS
+        repeated = _has_followed(last, record, services) and (recent or not scheduled)
+        if repeated or not state.changed(services):
+            return found
+        return _started(found, self.deploys.start_after(last.name, FOLLOW, _FOLLOW_REQUEST))
+
+    def _ends_hold(self, seen: Observation, urgent: Condemned) -> bool:
+        """Roll a held deployment back, if that is allowed and possible. Returns whether it goes
+        back now. One that is itself a rollback only needs an execution again."""
+        deployments = self.guard.deployments
+        if deployments.settings.roll_back_others is False:
+            return False
+        if seen.record and seen.record.restores:
+            return True
+        if not deployments.outcome(seen.state, urgent, seen.services).rolls_back:
+            return False
+        deployments.apply(urgent)
+        return True
+
+    def _orphaned(self, record: Record, state: State) -> tuple[State, str]:
+        """End a deployment whose execution has ended. Returns what to notify of, too."""
+        deployments = self.guard.deployments
+        if (owner := owner_of(record, self.deploys, deployments.clock.now())).running:
+            return state, ""
+        if (now := deployments.newest()) is None or (now.id, now.status) != (
+            record.id,
+            record.status,
+        ):
+            return deployments.resolved(deployments.state()), ""  # it has just ended it itself
+        state = deployments.apply(Orphaned(record.id, succeeded=owner.succeeded)).state
+        now = state.record or record
+        if now.status is Status.HELD:
+            why = now.message.rstrip(". ")
+            return state, f"Deployment {record.id} is held: {why}. Next: {now.ways_out()}."
+        turned = now.status is Status.ROLLING_BACK
+        return state, f"Deployment {record.id} is rolled back: {ORPHANED}." * turned
+
+    # What the schedule reports
+
+    def _report(self, found: PeriodicResult, seen: Observation, *, quiet: bool) -> PeriodicResult:
+        """An election looks like a gap, so a gap counts if a second observation shows it too.
+        ``quiet``: the bootstrap has reported that there is no cluster."""
+        guard, policy = self.guard, self.guard.settings.policy
+        if not seen.services and not guard.store.identity.read():
+            raise MissingResource("the service does not exist yet")
+        if codes := {gap.code for gap in self._gaps(seen)}:
+            guard.clock.sleep(min(policy.stabilisation_seconds, 30))
+            seen = guard.observe(guard.deployments.resolved(guard.store.load()))
+        cluster = seen.facts.observation
+        gaps = [gap for gap in self._gaps(seen) if gap.code in codes]
+        gaps += self._gaps_of_hold(seen)
+        if found.failed:
+            cause = f"A step of the guard has failed: {found.failed[0].rstrip('. ')}"
+            gaps.append(
+                Gap("lock-failed", cause, "run `quorumshift doctor`", first_expiry(cluster))
+            )
+        told = {QUORUM_LOST, MEMBERSHIP_UNKNOWN} if quiet else set()
+        if guard.limits.managed and not quiet and any(gap.code == QUORUM_LOST for gap in gaps):
+            self.alerter.report_unreconciled(cluster, "")
+            told = {QUORUM_LOST}
+        self.alerter.report_gaps((gap for gap in gaps if gap.code not in told), guard.clock.now())
+        guard.remember(seen, always=True)
+        self._report_health(seen)
+        late = self.replacer.finish_if_over(cluster, policy) is ReplacementProgress.LATE
+        news = (notice.replacement_given_up(cluster),) * late
+        return replace(found, gaps=tuple(gaps), messages=(*found.messages, *news))
+
+    def _gaps(self, seen: Observation) -> Iterator[Gap]:
+        cluster = seen.facts.observation
+        if seen.missing:
+            yield Gap(
+                "service-missing",
+                f"The service {and_list(seen.missing)} is gone. If a tool has replaced it, nothing "
+                "guards the new one",
+                "put the names of today's services into cluster.services or names.service, and "
+                "deploy the stack",
+            )
+        if cluster.unsupported:
+            cause = " ".join(cluster.unsupported).rstrip(". ")
+            yield Gap("unsupported", cause, "run `quorumshift status`")
+        if seen.services:
+            yield from find_gaps(cluster, self.guard.settings.policy)
+
+    def _gaps_of_hold(self, seen: Observation) -> Iterator[Gap]:
+        if not (record := _held(seen)):
+            return
+        ways, expiry = record.ways_out(), first_expiry(seen.facts.observation)
+        cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
+        yield Gap(f"held-{record.id}", f"{cause}. Now {_health(seen).rstrip('.')}", ways)
+        if why := why_locks_run_out(seen):  # its code is new each hour, and so is its message
+            yield Gap(f"locks-run-out-{seen.at // 3600:.0f}", why, ways, expiry)
+
+    def _report_health(self, seen: Observation) -> None:
+        """Report each change of the tolerance. Outside a hold a node may just be restarting, so
+        the next run must see the same."""
+        facts, stream = seen.facts, self._reported
+        if not facts.known or facts.observation.unsupported:
+            return  # a gap says that
+        cluster, last = facts.observation, stream.read() or Reported()
+        healthy = tuple(sorted(str(node.task) for node in facts.health.healthy))
+        short = len(healthy) < max(len(cluster.voters), cluster.desired_voters)
+        count = len(healthy) if short or alarms(cluster) else None
+        lasts = count is None or healthy == last.healthy or _held(seen)
+        reminds = count is not None and seen.at - last.told_at >= SAME_PROBLEM_SECONDS
+        now = replace(last, healthy=healthy)
+        if lasts and (count != last.told or reminds):
+            text = " ".join((_health(seen), *alarms(cluster)))
+            found = notice.health_changed(self.guard.settings.service, text, well=count is None)
+            self.guard.notifier.publish(found.subject, found.message)
+            now = replace(now, told=count, told_at=seen.at)
+        if now != last:
+            stream.write(now)
+
+
+def _started(found: PeriodicResult, execution: str) -> PeriodicResult:
+    return replace(found, actions=(*found.actions, f"started {execution}"))
+
+
+def _restart(plan: DuePlan) -> dict[str, object]:
+    """The request that replaces the first due node, and the others of its service."""
+    return {RESTART: plan.first[0].service, DUE: {one.task: one.due for one in plan.first}}
+
+
+def _health(seen: Observation) -> str:
+    return health_text(seen.facts, seen.tasks)
+
+
+def _held(seen: Observation) -> Record | None:
+    return seen.record if seen.record and seen.record.holds_mixed(seen.services) else None
+
+
+def _is_watched(seen: Observation) -> bool:
+    """Whether the voters must be observed because a deployment has just ended."""
+    watch, record = seen.state.watch, seen.record
+    return bool(watch and watch.is_on(seen.at)) and not (
+        seen.missing or (record and record.is_open)
+    )
+
+
+def _has_followed(last: LastExecution, record: Record | None, services: Services) -> bool:
+    """Whether the execution ``last`` was started to follow the primary deployments of now."""
+    if not last.name.startswith(f"{FOLLOW}-"):
+        return False
+    own = record.targets if record and record.id == id_for(last.arn) else {}
+    return all(
+        one.primary.id == own[one.name].id if one.name in own else one.primary.at <= last.started
+        for one in services
+    )

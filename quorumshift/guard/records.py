@@ -1,0 +1,271 @@
+"""Applies events to the stored state, and sends the services back when one calls for that.
+
+:meth:`RollingDeployments.save` is the one place that writes the state.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, NamedTuple
+
+from quorumshift import registry
+from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.serving import Deployed
+from quorumshift.domain.errors import DeploymentRefused, Transient
+from quorumshift.domain.text import one_line
+from quorumshift.guard.decisions.cache import Cache
+from quorumshift.guard.decisions.events import Event, Stopped, Updated
+from quorumshift.guard.decisions.identity import Identity
+from quorumshift.guard.decisions.life import Outcome, Situation, advance
+from quorumshift.guard.decisions.record import BACK, Record, Status, id_for
+from quorumshift.guard.decisions.services import (
+    UNFOLLOWED,
+    Services,
+    ServiceState,
+    Target,
+    primaries,
+)
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.versions import Version, Versions
+from quorumshift.guard.fitness import safer_percentages
+from quorumshift.guard.fleet import TOO_MANY, Fleet
+from quorumshift.ports.deployments import OwnDeployment
+from quorumshift.ports.system import Clock
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+    from quorumshift.config.settings import Settings
+    from quorumshift.guard.images import Pinner
+    from quorumshift.guard.store import Store
+
+_TRIES = 10
+"""Of an event whose write others keep overtaking."""
+
+
+class Applied(NamedTuple):
+    """What an event has led to. ``unsaved``: the table lacks it."""
+
+    state: State
+    refusal: str = ""
+    unsaved: bool = False
+    services: Services = ()
+    """What the event has met."""
+
+    def kept_in(self, cache: Cache) -> Cache:
+        """Return an execution's cache with it, unless a later deployment has the state now."""
+        record = self.state.record
+        if record is None or record.id != cache.record.id:
+            return cache
+        return replace(cache, record=record, unsaved=self.unsaved)
+
+
+@dataclass
+class RollingDeployments:
+    """Implements ``ports.Deployments``."""
+
+    settings: Settings
+    fleet: Fleet
+    store: Store
+    pinner: Pinner
+    clock: Clock
+    last_resort: Callable[[str], State] | None = None
+    """Is told why the table does not answer, and returns what else is known. A command has one."""
+
+    def definitions(self, revision: str) -> EcsTaskDefinitions:
+        """Return the revisions of the family of this one (ARN)."""
+        return self.pinner.definitions(revision)
+
+    # Read
+
+    def state(self) -> State:
+        """Read the state, for a caller that will not change it. Raises ``Transient``."""
+        try:
+            return self.store.load()
+        except Transient as error:
+            if self.last_resort is None:
+                raise
+            return self.last_resort(str(error))
+
+    def known(self, services: Services) -> State:
+        """The same, with the images of every version. ``services``: with their tasks."""
+        return self.resolved(self.state()).knowing(services)
+
+    def resolved(self, state: State) -> State:
+        """Return the state with what the revisions say of the versions of an earlier release."""
+
+        def read(version: Version) -> Version:
+            if version.settings:
+                return version
+            found = self.fleet.planned(version.revision)
+            if version.images and found.images:  # only the first digest was stored
+                first = replace(found.images[0], digest=version.images[0].digest)
+                found = replace(found, images=(first, *found.images[1:]))
+            return replace(found, deployment=version.deployment)
+
+        def each(versions: Versions) -> Versions:
+            return {name: read(one) for name, one in versions.items()}
+
+        record = state.record and replace(state.record, versions=each(state.record.versions))
+        earlier = tuple(replace(one, versions=each(one.versions)) for one in state.earlier)
+        return replace(state, record=record, good=each(state.good), earlier=earlier)
+
+    def newest(self) -> Record | None:
+        """The record that began last."""
+        return self.state().record
+
+    def find(self, deployment: str) -> Record | None:
+        """The record with this id, or of this rollback."""
+        wanted, newest = deployment.removesuffix(BACK), self.newest()
+        return newest if newest is None or newest.id == wanted else self.store.archived(wanted)
+
+    def describe(self, deployment: str) -> Deployment:
+        """One that has no record yet is running."""
+        record = None if deployment.startswith(UNFOLLOWED) else self.find(deployment)
+        if record is None:
+            return Deployment(deployment, Progress.RUNNING)
+        if not deployment.endswith(BACK):
+            return record.deployment()
+        ends = {Status.ROLLING_BACK: Progress.RUNNING, Status.ROLLED_BACK: Progress.SUCCEEDED}
+        return Deployment(deployment, ends.get(record.status, Progress.FAILED), undoes=record.id)
+
+    brief = describe
+
+    def active(self) -> str | None:
+        """The deployment that is open or held, or that ECS makes while nobody follows it."""
+        services, state = self.fleet.services(), self.state()
+        record = state.record
+        if record and record.is_open:
+            return record.id + (BACK if record.status is Status.ROLLING_BACK else "")
+        good = tuple(state.good[one.name].deployment for one in services if one.name in state.good)
+        if good != primaries(services):
+            services = self.fleet.survey()
+        state = self.resolved(state).knowing(services)
+        if state.record and state.record.holds(services):
+            return state.record.id if state.record.holds_mixed(services) else None
+        moving = state.changed(services)
+        return min(moving.values(), key=lambda one: one.at).name if moving else None
+
+    def of_execution(self, execution: str, since: str) -> str | None:
+        """The deployment of this execution, even if it has ended."""
+        record = self.find(id_for(execution))
+        return record.id if record else None
+
+    def newest_of_ours(self, since: str) -> OwnDeployment | None:
+        """None: a rolling deployment that has ended leaves nothing to clean up."""
+        return None
+
+    def ended_well(self) -> Iterator[Deployed]:
+        """The successful deployments, whoever started them, newest first."""
+        for one in self.store.records(self.state()):
+            if one.status is Status.SUCCEEDED:
+                mark = one.mark
+                yield Deployed(mark.revision, mark.over, mark.irreversible, mark.was)
+
+    # Change
+
+    def situation(self, services: Services, image_gone: str = "") -> Situation:
+        """Return what an event meets now."""
+        settings = self.settings
+        return Situation(
+            services,
+            self.clock.now(),
+            not settings.manages_members,
+            settings.roll_back_others,
+            registry.server_kind(settings.dialect).one_way(settings),
+            image_gone,
+        )
+
+    def stop(self, deployment: str) -> None:
+        """Roll it back, at the operator's request. One that has ended is not an error."""
+        self.apply(Stopped(deployment.removesuffix(BACK)))
+
+    def apply(self, event: Event, kept: Cache | None = None) -> Applied:
+        """Store what follows from an event, and do it. With a record ``kept``, that also works
+        while the table does not answer. Otherwise it raises ``Transient``."""
+        for _ in range(_TRIES):
+            stored = self._stored(kept)
+            state = self.resolved(kept.over(stored) if kept else stored or State())
+            services = self.fleet.survey()
+            outcome = self.outcome(state, event, services)
+            if applied := self.save(stored, outcome.state, must=kept is None):
+                break
+        else:
+            raise Transient("others keep writing the guard's state; try again")
+        if outcome.rolls_back and (record := applied.state.record):
+            return self._roll_back(applied, record, services)
+        return applied._replace(refusal=outcome.refusal, services=services)
+
+    def outcome(self, state: State, event: Event, services: Services) -> Outcome:
+        """Return what would follow from an event. The registry is asked only for a rollback."""
+        found = advance(state, event, self.situation(services))
+        record = found.state.record
+        if found.rolls_back and record and (gone := self.pinner.why_gone(record.versions)):
+            return advance(state, event, self.situation(services, gone))
+        return found
+
+    def _stored(self, kept: Cache | None) -> State | None:
+        if kept and self.clock.now() < kept.read_at:
+            return None
+        try:
+            return self.store.load(migrates=True)
+        except Transient as error:
+            if kept is None:
+                raise
+            print(one_line(f"quorumshift goes on without its table: {error}"), file=sys.stderr)
+            return None
+
+    def save(self, stored: State | None, state: State, *, must: bool = False) -> Applied | None:
+        """Write the state that follows from ``stored``; ``None``: another has been written since.
+        If the table does not answer, that is an error only if it ``must`` be saved."""
+        if stored is None or (stored.record is None and state.record and not must):
+            return Applied(state, unsaved=True)
+        try:
+            if not self.store.save(stored, state):
+                return None
+        except Transient:
+            if must:
+                raise
+            return Applied(state, unsaved=True)
+        return Applied(replace(state, serial=stored.serial + (state != stored)))
+
+    def _roll_back(self, applied: Applied, record: Record, services: Services) -> Applied:
+        """Send every service back that heads for another version. Idempotent."""
+        made = {one.name: self._send_back(record, one) for one in services}
+        if not (targets := {name: one for name, one in made.items() if one}):
+            return applied
+        waits = float("inf") if applied.unsaved else 0.0  # it has just not answered
+        kept = Cache(record, Identity(), waits, applied.unsaved)
+        return self.apply(Updated(record.id, targets, back=True), kept)
+
+    def _send_back(self, record: Record, service: ServiceState) -> Target | None:
+        """Return the deployment that was made for that, if any.
+
+        ECS's own rollback keeps the tasks that still run the good version, and their digests. A
+        deployment restarts them, but it can also correct percentages with which the rollback itself
+        would lose the quorum: whoever deployed may have reset them.
+        """
+        name, good = service.name, record.good(service.name)
+        is_bad, changes = (
+            service.primary.id in record.bad,
+            safer_percentages(self.settings, service.described),
+        )
+        twins = is_bad and self.situation([service]).has_twins
+        unsafe = twins or (changes and service.replaced)
+        if record.is_back(service) and not unsafe:
+            if service.replaced and is_bad:  # the same version has failed
+                self.fleet.abandon(name)
+            return None
+        fallback = service.fallback
+        if not unsafe and fallback and good.is_same(fallback) and self.fleet.abandon(name):
+            return None
+        try:
+            return self.fleet.deploy(name, self.pinner.revision_for(good), changes)
+        except DeploymentRefused as error:
+            if TOO_MANY not in str(error):
+                raise
+            self.fleet.abandon(name)  # if that does not lead back, the polls try again
+            return None

@@ -1,0 +1,292 @@
+"""Stores all that a guard remembers, as items of its table.
+
+=================  ===========================================================================
+``state``          the good versions and the newest deployment; every write is conditional
+``record/ID``      an earlier deployment
+``evidence/ID``    its checks and approvals
+others             a journal each: the cluster's identity, AWS's notices, what was reported
+=================  ===========================================================================
+
+What an operator may want to read later is also written to the evidence log, as far as that
+answers. The commands of releases up to 0.3.0 read it there. A guard of such a release has no table,
+so a command reads and writes only the log for it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import json
+import sys
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import Any, Generic, TypeVar
+
+from quorumshift.adapters.aws.logs import EvidenceLog
+from quorumshift.adapters.aws.streams import Stream
+from quorumshift.adapters.aws.table import NoTable
+from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.deployment.progress import HookResult, answers_that_count
+from quorumshift.domain.errors import Transient
+from quorumshift.domain.maintenance.notices import KEPT_SECONDS, MOST_NOTICES, NOTICES, Retirement
+from quorumshift.domain.text import one_line
+from quorumshift.guard.decisions import older
+from quorumshift.guard.decisions.identity import Identity
+from quorumshift.guard.decisions.record import Record
+from quorumshift.guard.decisions.state import Migration, State
+from quorumshift.ports.system import Clock, Table
+
+T = TypeVar("T")
+STATE = "state"
+_TRIES = 10
+"""Of a conditional write that others keep overtaking."""
+_MOST_VALUES = 200
+_MIGRATION_SECONDS = 3600.0
+"""CloudFormation updates the functions one by one, and an old one may run for 15 minutes."""
+_NO_LOG_SECONDS = 60.0
+"""For so long the audit trail is left out after it has not answered, which takes seconds."""
+
+
+class Store:
+    """Implements ``ports.Storage``. ``may_lack_table``: the caller is a command, and its guard may
+    be of an earlier release."""
+
+    def __init__(
+        self, table: Table, logs: Any, group: str, clock: Clock, *, may_lack_table: bool = False
+    ) -> None:
+        self.table, self.clock, self._may_lack_table = table, clock, may_lack_table
+        self._logs, self._group, self._audits_from = logs, group, 0.0
+        self._records = self.stream(Record, "deployments")
+        self.identity = self.journal(Identity, "identity", most=1)
+        self.notices = self.journal(Retirement, NOTICES, most=MOST_NOTICES)
+        self.undrained = self.journal(str, "done", most=1)
+        self.evidence = StoredEvidence(self, EvidenceLog(logs, group, clock))
+        self.sent = SentCauses(self.journal(str, "sent", audited=False))
+
+    @functools.cached_property
+    def has_table(self) -> bool:
+        """Whether the table is the truth. One that is down is taken to exist."""
+        try:
+            return not self._may_lack_table or bool(self.table.get(STATE).serial)
+        except Transient as error:
+            return not isinstance(error, NoTable)
+
+    def stream(self, kind: type[T], name: str) -> Stream[T]:
+        """Return a stream of the evidence log."""
+        return Stream(kind, name, self._logs, self._group, self.clock)
+
+    def journal(
+        self, kind: type[T], name: str, *, most: int = _MOST_VALUES, audited: bool = True
+    ) -> StoredJournal[T]:
+        """Return the journal of this name, which keeps the ``most`` newest values."""
+        return StoredJournal(self, kind, name, most, self.stream(kind, name) if audited else None)
+
+    def audit(self, write: Callable[[], None]) -> None:
+        """Write to the log. No fault of it holds anything up."""
+        if self.clock.now() < self._audits_from:
+            return
+        try:
+            write()
+        except Exception as error:  # noqa: BLE001 # see above
+            self._audits_from = self.clock.now() + _NO_LOG_SECONDS
+            print(one_line(f"quorumshift: the evidence log lacks a line: {error}"), file=sys.stderr)
+
+    # The state
+
+    def load(self, *, migrates: bool = False) -> State:
+        """Read the state. ``migrates``: first take in what an earlier release has stored, which
+        needs the right to write. Raises ``Transient``."""
+        if not self.has_table:
+            return older.state_of(list(older.newest_first(self._records.pages())))
+        item = self.table.get(STATE)
+        state = replace(_parsed(item.text), serial=item.serial) if item.text else State()
+        if migrates and (state.migration or not state.serial):
+            self.save(state, self._migrated(state))
+            return self.load()
+        return state
+
+    def save(self, old: State, new: State) -> bool:
+        """Write ``new`` if ``old`` is still stored; returns whether. Raises ``Transient``."""
+        was, record = old.record, new.record
+        if new == old and (old.serial or not self.has_table):
+            return True
+        if not self.has_table:
+            if record and older.as_logged(record) != (was and older.as_logged(was)):
+                self._records.write(older.as_logged(record))
+            return True
+        if was and record and was.id != record.id:
+            self._archive(older.ended(was, record.id))
+        if not self.table.put(STATE, json.dumps(to_json(new)), over=old.serial):
+            return False
+        if record and record.versions and (record != was):
+            self.audit(lambda: self._records.write(record))
+        return True
+
+    def records(self, state: State) -> Iterator[Record]:
+        """All deployments, the one that began last first."""
+        if not self.has_table:
+            yield from older.newest_first(self._records.pages())
+            return
+        record = state.record
+        while record:
+            yield record
+            record = self.archived(record.after) if record.after else None
+
+    def archived(self, deployment: str) -> Record | None:
+        """The record with this id, unless it is the newest."""
+        if not self.has_table:
+            return next((one for one in self.records(State()) if one.id == deployment), None)
+        text = self.table.get(f"record/{deployment}").text
+        return from_json(Record, json.loads(text)) if text else None
+
+    def _archive(self, record: Record) -> None:
+        self.table.put(f"record/{record.id}", json.dumps(to_json(record)), over=None)
+
+    # From the log to the table
+
+    def _migrated(self, state: State) -> State:
+        if state.migration is None:
+            return self._imported(state)
+        migration, now = state.migration, self.clock.now()
+        since = migration.until - 2 * _MIGRATION_SECONDS
+        try:
+            self._import_notices(since)
+            state = older.caught_up(state, self._records.newest_first(since))
+        except Transient:  # the log must not hold up a rollback
+            return state
+        return replace(state, migration=None) if now >= migration.until else state
+
+    def _imported(self, state: State) -> State:
+        """Each step may run twice, and the state comes last."""
+        now, records = self.clock.now(), list(older.newest_first(self._records.pages()))
+        identity = self.stream(Identity, "identity").read()
+        notices = self._import_notices(now - KEPT_SECONDS)
+        if not (records or identity or notices or self.stream(str, "health").exists()):
+            return state
+        for record in older.linked(records)[1:]:
+            self._archive(record)
+        if records and not records[0].is_finished:
+            done = tuple(islice(self.stream(str, "done").newest_first(records[0].began), 1))
+            self.undrained.change(lambda known: known or done)
+        if identity and not self.identity.read():
+            self.identity.change(lambda _: (identity,))
+        migration = Migration(now + _MIGRATION_SECONDS, older.fingerprint_of(records[:1]))
+        return replace(older.state_of(records), migration=migration)
+
+    def _import_notices(self, since: float) -> bool:
+        logged = tuple(self.stream(Retirement, NOTICES).newest_first(since))
+        if logged:
+            self.notices.change(
+                lambda known: tuple(sorted({*known, *logged}, key=lambda one: -one.at))
+            )
+        return bool(logged)
+
+
+@functools.lru_cache(1)  # a poll reads the same state again and again
+def _parsed(text: str) -> State:
+    try:
+        return from_json(State, json.loads(text))
+    except ValueError as error:
+        raise Transient(
+            f"the item {STATE} of the guard's table cannot be read ({str(error)[:200]}). Install "
+            "the release that wrote it, or delete the item: it is then rebuilt from the log"
+        ) from None
+
+
+@dataclass(frozen=True, slots=True)
+class StoredJournal(Generic[T]):
+    """Implements ``ports.Journal`` with one item. ``log``: gets each value too."""
+
+    store: Store
+    kind: type[T]
+    name: str
+    most: int
+    log: Stream[T] | None
+
+    def write(self, value: T) -> None:
+        """Add a value."""
+        log = self.log
+        if log and not self.store.has_table:
+            log.write(value)
+        elif self.change(lambda known: (value, *(one for one in known if one != value))) and log:
+            self.store.audit(lambda: log.write(value))
+
+    def change(self, how: Callable[[tuple[T, ...]], tuple[T, ...]]) -> bool:
+        """Replace the values by what ``how`` makes of them. Returns whether that changed any."""
+        for _ in range(_TRIES):
+            item = self.store.table.get(self.name)
+            known = self._values(item.text)
+            if (values := how(known)[: self.most]) == known:
+                return False
+            if self.store.table.put(self.name, json.dumps(to_json(values)), over=item.serial):
+                return True
+        raise Transient(f"others keep writing the item {self.name} of the guard's table; try again")
+
+    def wait_until_readable(self) -> None:
+        """Nothing: a read shows every write before it."""
+
+    def read(self) -> T | None:
+        """The newest value."""
+        return next(self.newest_first(), None)
+
+    def newest_first(self, since: float = 0.0) -> Iterator[T]:
+        """See ``ports.Journal``."""
+        if self.log and not self.store.has_table:
+            return self.log.newest_first(since)
+        return iter(self._values(self.store.table.get(self.name).text))
+
+    def _values(self, text: str) -> tuple[T, ...]:
+        return tuple(from_json(self.kind, one) for one in json.loads(text or "[]"))
+
+
+@dataclass(frozen=True, slots=True)
+class StoredEvidence:
+    """Implements ``ports.Evidence``."""
+
+    store: Store
+    log: EvidenceLog
+
+    def write(self, deployment: str, check: HookResult) -> None:
+        """Add one result."""
+        if not self.store.has_table:
+            self.log.write(deployment, check)
+        elif self._of(deployment).change(
+            lambda known: known if check in known else (check, *known)
+        ):
+            self.store.audit(lambda: self.log.write(deployment, check))
+
+    def stored(self, deployment: str) -> tuple[HookResult, ...]:
+        """The results in the table, oldest first."""
+        return answers_that_count(reversed([*self._of(deployment).newest_first()]))
+
+    def read(self, deployment: str) -> tuple[HookResult, ...]:
+        """Also those that only the log has, as far as it answers: an earlier release's command
+        writes its approval there."""
+        if not self.store.has_table:
+            return self.log.read(deployment)
+        found = list(self.stored(deployment))
+        self.store.audit(lambda: found.extend(self.log.read(deployment)))
+        return answers_that_count(found)
+
+    def _of(self, deployment: str) -> StoredJournal[HookResult]:
+        return self.store.journal(HookResult, f"evidence/{deployment}", audited=False)
+
+
+@dataclass(frozen=True, slots=True)
+class SentCauses:
+    """Implements ``ports.SentMessages``. While the table is down, no message is held back."""
+
+    causes: StoredJournal[str]
+
+    def was_sent(self, cause: str) -> bool:
+        """See ``ports.SentMessages``."""
+        with contextlib.suppress(Transient):
+            return cause in self.causes.newest_first()
+        return False
+
+    def claim(self, cause: str) -> bool:
+        """See ``ports.SentMessages``."""
+        with contextlib.suppress(Transient):
+            return self.causes.change(lambda known: known if cause in known else (cause, *known))
+        return True

@@ -1,0 +1,145 @@
+"""The life of a deployment, as a table. ``situations`` explains the letters."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.request.request import Request
+from quorumshift.guard.decisions.events import (
+    Completed,
+    Condemned,
+    Observed,
+    Orphaned,
+    Stopped,
+    Straggling,
+    Stuck,
+)
+from quorumshift.guard.decisions.life import advance
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.versions import MINOR, OneWay
+from tests.guard.situations import follow, situation
+
+SHOWN = {
+    "old": "good0 good0",
+    "begun": "good0 good0 > new1",
+    "mixed": "good0 new1 > new1",
+    "new": "new1 new1",
+    "back": "good0 new1 > good0",
+    "fix": "good0 new1 > fix2",
+    "fixing": "fix2 new1 > fix2",
+    "re": "new1 good2 > good2",
+    "moved": "good0 moved1 > moved1",
+    "one-done": "new1 | good0 > new2",
+}
+EVENTS = {
+    "observe": Observed,
+    "complete": Completed,
+    "condemn": lambda id: Condemned(id, "it crashed"),
+    "urge": lambda id: Condemned(id, "the locks run out", urgent=True),
+    "stick": lambda id: Stuck(id, "no node was replaced"),
+    "stop": Stopped,
+    "straggle": Straggling,
+    "orphan": Orphaned,
+    "deploy": lambda _: replace(follow("ours", "fix", automatic=False), request=Request("rolling")),
+    "resume": lambda _: follow("resumed", automatic=False),
+    "again": lambda _: follow("second", "fix"),
+    "revert": lambda _: follow("second", "good"),
+}
+KEYS = {
+    "": {},
+    "holds": {"roll_back_others": False},
+    "gone": {"image_gone": "the image is gone"},
+    "converts": {"static": True, "one_way": OneWay(("etcd",), MINOR, at_first_start=True)},
+    "one-way": {"static": True, "one_way": OneWay(("etcd",), MINOR, at_first_start=False)},
+}
+
+
+def play(steps="", keys="", first="begun"):
+    """Follow the deployment ``first``, which has come after ``good0``, through the steps."""
+    shown, keys = SHOWN[first], {"roll_back_others": True, **KEYS[keys]}
+    state = State().knowing(situation("|".join(["good0"] * len(shown.split("|")))).services)
+    found = advance(state, follow("first", shown.split()[-1][:-1]), situation(shown, **keys))
+    for name, shown in map(str.split, filter(None, steps.split(","))):
+        event, at = EVENTS[name](found.state.record.id), situation(SHOWN[shown], **keys)
+        found = advance(found.state, event, at)
+        if name != "orphan":  # the next one is of its rollback
+            assert advance(found.state, event, at).state.record.status is found.state.record.status
+    return found
+
+
+def summary(outcome):
+    """The status, the good version, and whether it sends the services back, or refuses."""
+    good = {one.images[0].digest.partition(":")[2] for one in outcome.state.good.values()}
+    action = ["sends"] * outcome.rolls_back + ["refuses"] * bool(outcome.refusal)
+    return ", ".join((outcome.state.record.status, "+".join(sorted(good)), *action))
+
+
+TABLE = """
+begin                |                                        |          | running, good
+go on                | observe mixed                          |          | running, good
+end                  | complete new                           |          | succeeded, new
+one at a time        | deploy mixed                           |          | running, good, refuses
+roll back            | condemn mixed                          |          | rollingBack, good, sends
+stop                 | stop mixed                             | holds    | rollingBack, good, sends
+end a rollback       | condemn mixed, complete old            |          | rolledBack, good
+ECS rolls back       | observe back                           |          | rollingBack, good
+a late service       | condemn mixed, straggle mixed          |          | rollingBack, good, sends
+a rollback is stuck  | condemn mixed, stick back              |          | held, good
+hold                 | condemn mixed                          | holds    | held, good
+a hold cannot last   | stick mixed, urge mixed                |          | rollingBack, good, sends
+stop a hold          | stick mixed, stop mixed                |          | rollingBack, good, sends
+resume               | stick mixed, resume mixed              |          | running, good
+deploy over a hold   | stick mixed, deploy mixed              |          | running, good
+supersede            | observe fix                            |          | superseded, good
+supersede a rollback | condemn mixed, observe fix             |          | superseded, good
+a second try fails   | observe fix, again fix, condemn fixing |          | rollingBack, good, sends
+its execution dies   | orphan mixed                           |          | rollingBack, good, sends
+and in a rollback    | condemn mixed, orphan old              |          | rolledBack, good
+too late to stop     | complete new, stop new                 |          | succeeded, new
+a revert stays       | complete new, revert re, condemn re    |          | held, new
+the image is gone    | condemn mixed                          | gone     | held, good
+so stop is refused   | stop mixed                             | gone     | running, good, refuses
+a converted volume   | condemn mixed                          | converts | held, good
+none converted yet   | condemn begun                          | converts | rollingBack, good, sends
+an old node is left  | condemn mixed                          | one-way  | rollingBack, good, sends
+no old node is left  | condemn new                            | one-way  | held, good
+"""
+"""A name; the events, each with what ECS shows; the circumstances; and the :func:`summary`."""
+ROWS = {
+    name: rest
+    for name, *rest in (map(str.strip, one.split("|")) for one in TABLE.strip().split("\n"))
+}
+
+
+@pytest.mark.parametrize("row", ROWS)
+def test_transition(row):
+    steps, keys, expected = ROWS[row]
+    assert summary(play(steps, keys)) == expected
+
+
+def test_a_rollback_aims_at_the_good_version_however_many_tries_came_between():
+    steps, keys, _ = ROWS["a second try fails"]
+    assert play(steps, keys).state.record.good("s0").images[0].digest == "sha256:good"
+
+
+def test_a_service_that_ecs_has_finished_is_not_good_before_all_are():
+    found = play("observe one-done", first="one-done")
+    assert summary(found) == "running, good"
+
+
+def test_the_same_revision_with_another_digest_is_no_way_back():
+    found = play("condemn moved", first="moved")
+    assert summary(found) == "rollingBack, good, sends"
+    again = situation("good0 moved1 > moved2").services[0]
+    assert not found.state.record.is_back(again)
+
+
+def test_an_event_of_an_earlier_deployment_changes_nothing():
+    state = play().state
+    assert advance(state, Stopped("r-earlier"), situation(SHOWN["begun"])).state == state
+
+
+def test_only_a_new_version_is_watched():
+    state = play("complete new").state
+    assert state.watch.voters == ("s0/new1/0", "s0/new1/1")
+    assert play("condemn mixed, complete old").state.watch is None

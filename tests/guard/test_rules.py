@@ -1,0 +1,138 @@
+"""Each named rule holds a node in its situation, and lets it go without that.
+
+``tests/engines/rolling/test_gates.py`` has the rules that need a deployment around them.
+"""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.copies import Agreement, Comparison
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.maintenance.plan import Circumstances, Placement, plan_due
+from quorumshift.domain.rules import Rule
+from quorumshift.guard.decisions import copies
+from quorumshift.guard.decisions.nodes import next_move
+from quorumshift.guard.decisions.services import ServiceTasks
+from tests.domain.cluster_builder import cluster
+from tests.domain.handover.model.worlds import ETCD
+
+LATER = 10**6
+NAMES = ("b1", "b2", "b3")
+
+
+def facts(down=(), membership=Membership.CONFIRMED, **changes):
+    """Three locked voters, of which b1 leads, so b2 is next. ``changes``: address → its fields."""
+
+    def changed(node):
+        fields = {"locked_until": LATER, **changes.get(node.address, {})}
+        says = fields.pop("says", {})
+        return replace(node, report=node.report and replace(node.report, **says), **fields)
+
+    seen = cluster(down=down, membership=membership)
+    return derive_facts(replace(seen, nodes=tuple(map(changed, seen.nodes))), ETCD, Policy())
+
+
+def services(current=(), **changes):
+    """One for each node, which is outdated unless it is ``current``."""
+    tasks = {name: frozenset({f"arn:task/{name}"}) for name in NAMES}
+    return [
+        replace(
+            ServiceTasks(name, 1, its, frozenset() if name in current else its, surges=False),
+            **changes,
+        )
+        for name, its in tasks.items()
+    ]
+
+
+def held_by(seen=None, each=None, *, managed=False):
+    """The rule that holds the first due node. No step may give a node up then."""
+    move = next_move(seen or facts(), each or services(), None, managed=managed)
+    assert (move.step and move.step.kind) not in (StepKind.RELEASE, StepKind.REMOVE)
+    return move.due[0].rule
+
+
+def test_without_a_rule_the_first_follower_is_released():
+    move = next_move(facts(), services(), None, managed=False)
+    assert (move.step.kind, move.step.address, move.due[0].rule) == (StepKind.RELEASE, "b2", None)
+
+
+def test_twins():
+    first, *others = services()
+    assert held_by(each=[replace(first, tasks=first.tasks | {"twin"}), *others]) is Rule.TWINS
+
+
+def test_cluster_unknown():
+    assert held_by(facts(membership=Membership.UNKNOWN)) is Rule.CLUSTER_UNKNOWN
+
+
+def test_bad_version():
+    assert held_by(each=services(may_retire=False)) is Rule.BAD_VERSION
+
+
+def test_protected_by_others():
+    seen = facts(b2={"foreign_until": LATER})
+    assert held_by(seen, services(current=("b1", "b3"))) is Rule.PROTECTED_BY_OTHERS
+
+
+def test_one_at_a_time():
+    assert held_by(facts(down=["b3"]), services(current=["b3"])) is Rule.ONE_AT_A_TIME
+    move = next_move(facts(), services(), None, managed=False)
+    assert [one.rule for one in move.due[1:]] == [Rule.ONE_AT_A_TIME] * 2
+
+
+def test_locks_missing():
+    assert held_by(facts(b3={"locked_until": None}), services(["b3"])) is Rule.LOCKS_MISSING
+
+
+def test_copy_alarm():
+    seen = facts(b1={"says": {"damaged": ("id-b3",)}})
+    assert held_by(seen, services(current=["b3"])) is Rule.COPY_ALARM
+
+
+def test_no_room():
+    seen = facts(b3={"says": {"no_room": "is full"}})
+    assert held_by(seen, services(current=["b3"])) is Rule.NO_ROOM
+
+
+def test_quorum_needs_it():
+    """Both followers lag. They still count for the quorum, so neither may go."""
+    lags = {"says": {"last_index": 0, "applied_index": 0}}
+    ahead = {"says": {"last_index": LATER, "applied_index": LATER}}
+    assert held_by(facts(b1=ahead, b2=lags, b3=lags)) is Rule.QUORUM_NEEDS_IT
+
+
+def test_successor_not_ready():
+    assert held_by(each=services(surges=True), managed=True) is Rule.SUCCESSOR_NOT_READY
+
+
+@pytest.mark.parametrize(
+    ("agreement", "rule"),
+    [
+        pytest.param(Agreement.UNKNOWN, Rule.COPIES_UNKNOWN, id="copies-unknown"),
+        pytest.param(Agreement.DIFFER, Rule.COPIES_DIFFER, id="copies-differ"),
+        (Agreement.AGREE, None),
+    ],
+)
+def test_copies(agreement, rule):
+    seen, each = facts(), services()
+    compared = copies.Compared.after(None, Comparison(agreement, "keys"), seen, 1000.0)
+    move = next_move(seen, each, None, managed=False)
+    move = copies.checked(move, seen, each, compared, undo=False)
+    assert (move.rule, move.step is None) == (rule, rule is not None)
+
+
+@pytest.mark.parametrize(
+    ("given", "rule"),
+    [
+        pytest.param(Circumstances(enabled=False), Rule.DISABLED, id="disabled"),
+        pytest.param(Circumstances(enabled=True, failed_at=900.0), Rule.BACKOFF, id="backoff"),
+        (Circumstances(enabled=True), None),
+    ],
+)
+def test_a_node_that_aws_is_going_to_stop(given, rule):
+    draining = [Placement("arn:task/b2", "b2", 0.0, draining=True)]
+    assert plan_due(facts(), draining, (), given).rule is rule
