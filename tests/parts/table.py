@@ -135,6 +135,7 @@ OTHERS = (
     Row("snaketron", r"^tests/rehearsal/test_snaketron_rehearsal", 2, by_test),
     Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
     Row("rolling", r"^tests/(rehearsal/test_rolling_commands|pages/test_tutorial)", 0.5),
+    Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.5),
     Row("rolling", r"^tests/rehearsal/test_(rolling|copies)\.py", 0.5, by_test),
     Row(
         "blue-green",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import sys
 
 import pytest
 
@@ -12,6 +13,7 @@ from quorumshift import starter
 from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift_rehearsal.options import Options
+from tests.config.files import ROOT
 from tests.rehearsal.test_rehearsal import COMMAND
 
 ROLLING = ["--engine", "rolling", "--service", "etcd", "--rate", "20"]
@@ -36,7 +38,6 @@ def rehearse(arguments):
         (f"{OUTSIDE} --fault stop", 3, "1", "stopped"),
         ("--fault late-crash", 3, "1", "after it had got its vote|new tasks stopped"),
         (f"{PER_NODE} --fault hang", 3, "1", "was unhealthy|new tasks stopped"),
-        (f"{OUTSIDE} --fault moved-tag", 3, "1", "after it had got its vote|new tasks stopped"),
         (f"{PER_NODE} --fault twins", 1, "1", "twin"),
         ("--fault alarm", 3, "1", "sample-errors"),
     ],
@@ -47,6 +48,18 @@ def test_nothing_is_lost(arguments, code, version, cause):
     assert re.search(cause, result["cause"])
     assert result["writes"]["acknowledged"] > 100
     assert result["bake"] == {"seconds": 5, "configuredSeconds": 300}
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1500)
+@pytest.mark.parametrize(
+    "which", ["etcd one-service", "etcd service-per-node", "zookeeper service-per-node"]
+)
+def test_a_bad_image_under_the_tag_reaches_one_node_and_its_fix_all(which):
+    command = [sys.executable, "-m", "tests.rehearsal.moved_tag", *which.split()]
+    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    assert ran.returncode == 0, ran.stderr[-6000:]
+    assert " ERROR " not in ran.stderr, ran.stderr[-6000:]
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""The last release's stacks are updated to today's, under load (see upgrade.py)."""
+"""An earlier release's stacks are updated to today's, under load."""
 
 from __future__ import annotations
 
@@ -9,18 +9,27 @@ import pytest
 
 from tests.releases.record import ROOT
 
-LAST_RELEASE = "45e7a142"
+
+def upgrade(script, release, folder):
+    packed = subprocess.run(["git", "archive", release], cwd=ROOT, capture_output=True)
+    assert packed.returncode == 0, (
+        f"this test needs the commit {release}; use a clone with its history, or run "
+        f"`git fetch --unshallow`. git says: {packed.stderr.decode()}"
+    )
+    (checkout := folder / "release").mkdir()
+    subprocess.run(["tar", "-x"], input=packed.stdout, cwd=checkout, check=True)
+    line = [sys.executable, "-m", f"tests.releases.{script}", checkout, folder]
+    ran = subprocess.run(line, cwd=ROOT, capture_output=True, text=True)
+    assert ran.returncode == 0, ran.stdout + ran.stderr[-8000:]
+    return ran.stderr
 
 
 @pytest.mark.slow
 def test_an_upgrade_under_load_then_a_deployment_and_a_rollback(tmp_path):
-    packed = subprocess.run(["git", "archive", LAST_RELEASE], cwd=ROOT, capture_output=True)
-    assert packed.returncode == 0, (
-        f"this test needs the commit {LAST_RELEASE}; use a clone with its history, or run "
-        f"`git fetch --unshallow`. git says: {packed.stderr.decode()}"
-    )
-    (checkout := tmp_path / "release").mkdir()
-    subprocess.run(["tar", "-x"], input=packed.stdout, cwd=checkout, check=True)
-    line = [sys.executable, "-m", "tests.releases.upgrade", checkout, tmp_path]
-    ran = subprocess.run(line, cwd=ROOT, capture_output=True, text=True)
-    assert ran.returncode == 0, ran.stdout + ran.stderr[-8000:]
+    upgrade("upgrade", "45e7a142", tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1500)
+def test_a_guard_keeps_its_hold_when_it_gets_its_table(tmp_path):
+    assert "not authorized" not in upgrade("upgrade_guard", "10044edb", tmp_path)

@@ -6,7 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorumshift.adapters.aws.installation import why_unreached
+from quorumshift.adapters.aws.installation import why_not_migrated, why_unreached
+from quorumshift.adapters.aws.table import DynamoTable
 from quorumshift.domain.errors import Transient
 
 
@@ -24,3 +25,13 @@ def test_a_first_installation_says_what_its_functions_cannot_reach(answer, nodes
     lambdas = Mock(invoke=lambda **_: {"FunctionError": "Unhandled", "Payload": payload})
     why = why_unreached(lambdas, "observe", Mock(now=lambda: 0), 0, nodes=nodes)
     assert (said in why, bool(why)) == (True, bool(said))
+
+
+def test_an_update_that_cannot_reach_dynamodb_names_the_free_endpoint():
+    down = Mock(get_item=Mock(side_effect=Transient("no reply from AWS")))
+    with pytest.raises(Transient) as raised:
+        DynamoTable(down, "guard").get("state")
+    payload = Mock(read=lambda: json.dumps({"errorMessage": str(raised.value)}))
+    lambdas = Mock(invoke=lambda **_: {"FunctionError": "Unhandled", "Payload": payload})
+    why = why_not_migrated(lambdas, "reconcile", Mock(now=lambda: 0), 0)
+    assert "gateway endpoint com.amazonaws.REGION.dynamodb" in why

@@ -328,7 +328,7 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
     "AWS::Lambda::Function": (
         frozenset(
             {
-                *("Code", "Description", "Environment", "Layers"),
+                *("Code", "Description", "Environment", "Layers", "Role"),
                 *("MemorySize", "Timeout", "VpcConfig", _RESERVED),
             }
         ),

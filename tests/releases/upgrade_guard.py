@@ -1,0 +1,77 @@
+"""Updates the guard of an earlier release while it holds a deployment, under load. Arguments: that
+release's checkout, and a folder. The embedded AWS refuses what a role does not grant."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+from awsstage.cloudformation.provision import provision
+from awsstage.core.quick import import_moto
+from quorumshift_rehearsal import ROLLING, run
+from quorumshift_rehearsal.instances import read_instances
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.programs.images import NEW_TAG
+from quorumshift_rehearsal.result import Outcome
+from quorumshift_rehearsal.rolling.deploying import Outside
+from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
+from quorumshift_rehearsal.samples import ETCD
+from quorumshift_rehearsal.waiting import wait_for
+from tests.rehearsal.stock import LONGEST_SECONDS
+from tests.releases.upgrade import SPEED, Upgrade
+
+
+class GuardUpgrade(run.Rehearsal):
+    """Begins with the stack of the release in ``checkout``."""
+
+    command = Upgrade.command
+
+    def __init__(self, checkout: Path, folder: Path) -> None:
+        shape = {"engine": ROLLING, "shape": SERVICE_PER_NODE}
+        super().__init__(Options(3, 20, 50, SPEED, None, ETCD.file(), **shape))
+        self._checkout, self._folder = checkout, folder
+
+    def _assembly(self, changed):
+        return Upgrade._old_assembly(self)
+
+    def deploy(self, tag: str) -> Outcome:
+        deploying = Outside(self.running, tag)
+        deploying.start()
+        wait_for(self.world, deploying.ended, tag, LONGEST_SECONDS)
+        return deploying.outcome()[0]
+
+    def status(self):
+        try:
+            return self.command("status")
+        except subprocess.CalledProcessError as error:  # it exits with 1 during a hold
+            return json.loads(error.stdout)
+
+    def rehearse(self) -> None:
+        self.bring_up()
+        world, repository = self.world, self.configuration.names.repository
+        good = set(read_instances(world.directory).values())
+        self.program.push(world, repository, "bad", "2", "exit")
+        assert self.deploy("bad") is Outcome.FAILED
+        held = self.status()["hold"]
+        assert world.client("dynamodb").list_tables()["TableNames"] == []
+
+        provision(world, run.Rehearsal._assembly(self, {}))
+        assert self.status()["hold"] == held is not None
+        self.command("stop", "--no-wait")
+        wait_for(world, self.is_guarded, "the rollback", LONGEST_SECONDS)
+        wait_for(world, lambda: not self.status()["deployment"], "its end", LONGEST_SECONDS)
+        assert set(read_instances(world.directory).values()) == good
+
+        assert self.deploy(NEW_TAG) is Outcome.DEPLOYED
+        assert self.command("rollback", "--yes")["ending"] == "deployed"
+        load, seen = self.load.finish(quorum=True), self.observer.finish()
+        assert (load.lost, seen.quorum_lost_seconds, load.version_served) == (0, 0, "1")
+
+
+if __name__ == "__main__":
+    import_moto()
+    with GuardUpgrade(*map(Path, sys.argv[1:])) as upgrade:
+        upgrade.world.events.listen(lambda event: print(event.text, file=sys.stderr, flush=True))
+        upgrade.rehearse()
