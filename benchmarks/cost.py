@@ -9,9 +9,11 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from typing import Any
 
 from benchmarks.page import Section, measured_by, table
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.guard.decisions.watch import WATCH_SECONDS
 from tests.crash.recording import Invocation
 from tests.crash.rolling.world import FIRST, RollingWorld
 from tests.infra.template import merged
@@ -28,6 +30,8 @@ PRICES = {
     "GB-seconds": 0.0000166667,
     "state transitions": 0.025e-3,
     "traces": 5.0e-6,
+    "read units": 0.125e-6,
+    "write units": 0.625e-6,
     "dashboard": 3.0,
 }
 """Dollars for one, and for a month if it stays. An account's first three dashboards are free."""
@@ -41,16 +45,30 @@ Counts = Mapping[str, float]
 
 class _Counted(RollingWorld):
     def count(self) -> tuple[Counts, Counts]:
-        """Somebody deploys, and then nothing happens for a day. Returns the counts of each."""
+        """Somebody deploys, and after the watch nothing happens for a day. Returns the counts of
+        each."""
+        self.units = Counter[str]()
         with self._wired():
             self.begin(FIRST, {})
             self.hub.after(EVERY_SECONDS, self._keep)
             self.hub.run(lambda: self.first.status == "SUCCEEDED", DAY)
+            self.hub.run(lambda: False, WATCH_SECONDS + 60)
             deployment, entered = [*self.functions.invocations], self._entered()
+            units, self.units = self.units, Counter()
             self.hub.run(lambda: False, DAY)
             rest = self.functions.invocations[len(deployment) :]
             self.hub.close()
-        return _used(deployment, entered), _used(rest, self._entered() - entered)
+        at_rest = _used(rest, self._entered() - entered)
+        return {**_used(deployment, entered), **units}, {**at_rest, **self.units}
+
+    def _call(self, api: str, operation: str, given: Any) -> Any:
+        """DynamoDB counts a consistent read by 4 KB, and a write by 1 KB."""
+        answer = super()._call(api, operation, given)
+        if operation == "get_item":
+            self.units["read units"] += math.ceil(len(str(answer)) / 4096)
+        elif operation == "put_item":
+            self.units["write units"] += math.ceil(len(str(given["Item"])) / 1024)
+        return answer
 
     def _entered(self) -> int:
         return sum(len(one.states) for one in self.machines.all.values())

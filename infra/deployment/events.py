@@ -20,6 +20,7 @@ from infra.permissions.roles import accept, exact_role
 from quorumshift.config import Configuration
 from quorumshift.domain.maintenance.notices import DRAINING, HEALTH, INSTANCE_CHANGED, RETIREMENT
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.request.request import SCHEDULE
 from quorumshift.function_specs import PINGED
 from quorumshift.names import KEEP, PING, Names
 
@@ -35,7 +36,7 @@ REQUEST = {
     "taskDefinition": "current",
     "deploymentConfig": "CodeDeployDefault.ECSCanary10Percent5Minutes",
     "description": "scheduled canary",
-    "initiator": "schedule",
+    "initiator": SCHEDULE,
     "whenBusy": "skip",
     "approval": False,
 }

@@ -13,7 +13,7 @@ from typing import Any
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import digest_of, with_digest, with_tag
 from quorumshift.domain.request.preview import changes
-from quorumshift.domain.request.request import CURRENT, PREVIOUS, Request
+from quorumshift.domain.request.request import CURRENT, PREVIOUS, SCHEDULE, Request
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
 
@@ -76,6 +76,12 @@ class Revisions:
             choice = self._as_served(choice)
         else:
             choice = self._as_tagged(choice)
+        if choice.moved and request.initiator == SCHEDULE:
+            why = (
+                f"{choice.image} has moved, so the canary would deploy an image that nobody has "
+                "deployed. Run `quorumshift deploy` for that image, or move the tag back"
+            )
+            return replace(choice, refusals=(why,))
         warnings = [*choice.warnings]
         if not definitions.is_active(base):
             choice = replace(choice, copy=True)

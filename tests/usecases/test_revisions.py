@@ -106,6 +106,17 @@ def test_a_rollback_gets_the_digest_that_served(account, forward, back):
     assert account.runs == account.old
 
 
+def test_the_canary_does_not_deploy_an_image_that_was_only_pushed(account):
+    account.deploy(initiator="schedule")
+    new = account.push("new")
+    with pytest.raises(InvalidRequest, match="the canary would deploy an image that nobody has"):
+        account.deploy(initiator="schedule")
+    assert account.runs == account.old
+    account.deploy()  # as it advises
+    account.deploy(initiator="schedule")
+    assert account.runs == new
+
+
 def test_a_tag_that_has_not_moved_needs_no_copy(account):
     account.deploy(taskDefinition=account.register(f"{OWN}@{account.old}", cpu=1))
     back = account.deploy(taskDefinition="previous")

@@ -43,6 +43,8 @@ BUILD_DEADLINE_SECONDS = 3600
 
 CURRENT = "current"
 PREVIOUS = "previous"
+SCHEDULE = "schedule"
+"""The initiator of the scheduled canary."""
 FAIL, SKIP, REPLACE = "fail", "skip", "replace"
 """What to do while another deployment is in progress. ``REPLACE``: stop it first."""
 WHEN_BUSY = (FAIL, SKIP, REPLACE)
