@@ -33,6 +33,8 @@ _MEASURES = ("response-time", "failed-requests", "unhealthy-hosts")
 """The metrics that the alarms of each target group watch."""
 PING = {"quorumshift": "ping"}
 """The event that keeps a function active. The handler returns at once."""
+WATCH = "watch"
+"""How the name of an execution begins that only observes the voters after a deployment."""
 MIGRATE = "migrate"
 """The key of the event with which a stack has the guard's reconciler fill and try its table."""
 

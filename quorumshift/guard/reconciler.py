@@ -43,6 +43,7 @@ from quorumshift.guard.decisions.verdict import why_locks_run_out
 from quorumshift.guard.decisions.watch import PAUSE_SECONDS, WATCH_SECONDS
 from quorumshift.guard.loop import IDLE, LONGEST_POLL, Guard
 from quorumshift.guard.starting import FOLLOW, RESTART, owner_of
+from quorumshift.names import WATCH
 from quorumshift.usecases.periodic import PeriodicResult
 
 if TYPE_CHECKING:
@@ -53,9 +54,8 @@ if TYPE_CHECKING:
     from quorumshift.usecases.periodic import Alerter
     from quorumshift.usecases.reconciling import NodeReplacer
 
-REPAIR, WATCH = "repair", "watch"
-"""How the name of an execution of the repair loop begins. One that watches only observes, so it
-keeps no repair from starting."""
+REPAIR = "repair"
+"""How the name of an execution of the repair loop begins. A ``WATCH`` keeps none from starting."""
 _FOLLOW_REQUEST = json.dumps({FOLLOW: True, "description": "started outside quorumshift"})
 _MOST_POLLS = 1500
 """Of one execution of the repair loop, whose history is limited. Then the next one goes on."""

@@ -1,6 +1,7 @@
 """Versions, as read from revisions and tasks, and the copies that pin them."""
 
 import copy
+from dataclasses import replace
 
 import pytest
 
@@ -9,6 +10,7 @@ from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.guard.decisions.versions import Image, Version
 from quorumshift.guard.images import Pinner, planned, pulled
 from tests.adapters.aws.conftest import client
+from tests.crash.rolling.declared import DECLARATION
 from tests.sample import SETTINGS
 
 __all__ = ["client"]
@@ -88,3 +90,17 @@ def test_a_pinned_copy_runs_the_same_version_and_can_be_undone(client):
 def test_a_server_kind_says_which_upgrades_go_one_way(kind, old, new, one_way):
     before, after = (Version("", (Image("app", name),)) for name in (old, new))
     assert registry.server_kind(kind).one_way(SETTINGS).covers(before, after) is one_way
+
+
+@pytest.mark.parametrize(
+    ("server", "old", "new"),
+    [
+        ("opensearch", "opensearchproject/opensearch:2.19.1", "opensearchproject/opensearch:3.5.0"),
+        ("rabbitmq", "rabbitmq:4.1.3-management", "rabbitmq:4.2.5-management"),
+    ],
+)
+def test_so_does_a_preset(server, old, new):
+    settings = replace(SETTINGS, raft_options=replace(DECLARATION, server=server))
+    rule = registry.server_kind("declared").one_way(settings)
+    assert rule.at_first_start
+    assert rule.covers(*(Version("", (Image("app", name),)) for name in (old, new)))

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 import pytest
 
 from quorumshift.domain.cluster.observation import Membership
-from quorumshift.servers.http.control import HttpRaft, HttpStatus, read_status
+from quorumshift.servers.http.control import NOT_TOLD, HttpRaft, HttpStatus, read_status
 from quorumshift.servers.statuses import NoStatus
 from tests.servers.http.histories import History, Member
 
@@ -64,6 +64,14 @@ class Told(HttpRaft):
                 "membersCommitted": self.is_committed(member),
             },
         )
+
+
+@pytest.mark.parametrize(("said", "kept"), [("ours", "ours"), (NOT_TOLD, "")])
+def test_a_report_has_the_id_of_its_cluster(said, kept):
+    member = {"id": "a", "address": WHERE["a"], "role": "voter"}
+    log = {"term": 1, "lastIndex": 1, "appliedIndex": 1, "membersCommitted": True}
+    status = read_status(WHERE["a"], {"id": "a", "cluster": said, "members": [member], **log})
+    assert status.report.cluster == kept
 
 
 def confirmed(seed: int) -> int:

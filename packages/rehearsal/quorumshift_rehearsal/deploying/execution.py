@@ -10,7 +10,7 @@ from typing import Any
 from awsstage.core.world import ACCOUNT, REGION, Event, World
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.messages.execution import ExecutionResult, ending
-from quorumshift.names import Names
+from quorumshift.names import WATCH, Names
 from quorumshift.report.findings import checks
 from quorumshift.report.timeline import Timeline
 from quorumshift.states import STATES, StateType
@@ -114,11 +114,12 @@ class Execution:
 
 
 def running(world: World, machine: str) -> list[str]:
-    """ARNs of the machine's executions that run."""
+    """ARNs of the machine's executions that run, and do more than watch."""
     found = world.client("stepfunctions").list_executions(
         stateMachineArn=machine_arn(machine), statusFilter=RUNNING
     )
-    return [execution["executionArn"] for execution in found["executions"]]
+    busy = (one for one in found["executions"] if not one["name"].startswith(f"{WATCH}-"))
+    return [execution["executionArn"] for execution in busy]
 
 
 def machine_arn(machine: str) -> str:
