@@ -92,7 +92,8 @@ def _successor(service: Service, nodes: NodeByNode, ended: Execution) -> Executi
     """Wait for the execution that follows the rollback of a deployment whose own has ended."""
     deadline = time.monotonic() + _FOLLOWED_SECONDS
     while time.monotonic() < deadline:
-        deploying, last = nodes.is_deploying(), service.executions.latest()
+        deploying = nodes.is_deploying() or service.deployments.active()
+        last = service.executions.latest()
         if last and last.id != ended.id and last.running:
             return last
         if not deploying:

@@ -399,7 +399,8 @@ def _orphaned(state: State, record: Record, event: Orphaned, at: Situation) -> O
     now = {one.name: one.primary.id for one in at.services}
     turned = any(now.get(name) != one.id for name, one in record.targets.items())
     moving, back = unsettled(at.services), record.status is Status.ROLLING_BACK
-    if back and not moving and all(map(record.is_back, at.services)):
+    was_followed = not record.held_at  # a hold has no execution, and so its rollback had none
+    if back and was_followed and not moving and all(map(record.is_back, at.services)):
         return Outcome(_completed(state, record, at))
     if event.succeeded and not (back or turned or moving):
         return Outcome(_completed(state, record, at))

@@ -61,14 +61,18 @@ class State:
 
     def changed(self, services: Services) -> dict[str, Target]:
         """Service → its primary deployment, if that needs an execution: it has tasks to replace,
-        or a version that is not known to be the good one, or asks for its tag."""
+        or a version that is not known to be the good one, or asks for its tag. ECS may end the
+        rollback of a hold at once; an execution must still see that the cluster is whole."""
 
         def has_changed(service: ServiceState) -> bool:
             good = self.good.get(service.name)
             unproven = good is not None and not good.is_same(service.version)
             return bool(service.replaced) or unproven or self.asks_for_tag(service)
 
-        return {one.name: one.primary for one in services if has_changed(one)}
+        found, last = {one.name: one.primary for one in services if has_changed(one)}, self.record
+        if not found and last and last.status is Status.SUPERSEDED and last.held_at:
+            return {one.name: one.primary for one in services if one.name in last.targets}
+        return found
 
     def asks_for_tag(self, service: ServiceState) -> bool:
         """Whether somebody has deployed our pinned revision again, or a copy of it. They expect

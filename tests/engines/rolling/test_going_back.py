@@ -132,6 +132,17 @@ def test_a_rollback_whose_first_node_does_not_come_back_takes_no_second(cluster)
     assert not any(one.startswith("rolled back") for one in subjects(at))
 
 
+def test_a_hold_that_changed_no_node_is_verified_and_reported_when_it_is_stopped(cluster):
+    at = cluster("static,outside,hold")
+    first = voters(at)
+    at.somebody_deploys()
+    at.wait(9)  # all services are updated, and no node is released
+    at.world.deeds.do(Fault("alarm", 0, 60))
+    at.until_ended()
+    assert "Restored" in at.run(3, "stop")
+    assert (subjects(at)[-1], voters(at)) == ("restored", first)
+
+
 def test_a_hold_does_not_name_a_version_that_no_healthy_node_runs(cluster):
     at = cluster("static,outside,hold", "bad:joins@0")
     deploys(at, "one")
