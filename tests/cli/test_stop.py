@@ -47,9 +47,8 @@ def test_it_names_a_deployment_that_goes_on(
     executions = SimpleNamespace(find=lambda _: FAILED, describe=lambda _: FAILED)
     monkeypatch.setattr(Service, "deployments", deployments)
     monkeypatch.setattr(Service, "executions", executions)
-    monkeypatch.setattr(
-        "quorumshift.wiring.evidence", lambda *_: SimpleNamespace(write=lambda *_: None)
-    )
+    storage = SimpleNamespace(evidence=SimpleNamespace(write=lambda *_: None))
+    monkeypatch.setattr("quorumshift.engines.base.Engine.storage", lambda *_: storage)
     assert main(["stop", "--config", str(ETCD.configuration)]) == 0
     assert ("is under way, and was not stopped" in capsys.readouterr().out) is warns
 

@@ -17,7 +17,7 @@ from quorumshift.usecases.own_checks import OwnChecks
 from tests.crash import machines
 from tests.crash.campaign import again, run, tally_of_seeds
 from tests.crash.faults import read
-from tests.crash.rolling.judges import BEYOND_TOLERANCE
+from tests.crash.rolling.judges import BEYOND_TOLERANCE, UNSEEN
 from tests.crash.rolling.scheduler import BAD, JOINING, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.world import BEGAN
@@ -26,7 +26,8 @@ from tests.releases.test_promises import stored
 PARTS, SEEDS = 9, 41
 """Each part has one seed for every engine."""
 EXCUSED = {
-    301: BEYOND_TOLERANCE,  # the new version hangs, and two tasks die within a second
+    104: UNSEEN,  # all events are lost, so it crashes for ten minutes
+    227: BEYOND_TOLERANCE,  # the new version crashes, and a task is lost two seconds later
 }
 """The seeds that lose the quorum where no guard could have kept it, and why."""
 
