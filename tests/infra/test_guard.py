@@ -77,9 +77,9 @@ def test_an_adopted_cluster_gets_one_small_stack_that_defines_nothing_of_the_ser
     assert not kinds["AWS::IAM::Policy"]
 
 
-def test_the_guard_of_a_service_for_each_node_keeps_to_65_resources_and_9_roles():
+def test_the_guard_of_a_service_for_each_node_keeps_to_66_resources_and_9_roles():
     kinds = Counter(one["Type"] for one in guard().resources.values())
-    assert (kinds.total() <= 65, kinds[ROLE] <= 9) == (True, True), kinds
+    assert (kinds.total() <= 66, kinds[ROLE] <= 9) == (True, True), kinds
 
 
 @ADOPTED
@@ -161,7 +161,7 @@ def test_the_events_of_every_service_reach_the_reconciler():
             "ecs:UpdateTaskProtection",
             "poll-deployment poll-rollback reconcile keep repair release-locks",
         ),
-        ("states:StartExecution", "reconcile keep repair poll-deployment poll-rollback"),
+        ("states:StartExecution", "reconcile keep repair poll-rollback"),
         ("ecs:StopTask", ""),
         ("application-autoscaling:RegisterScalableTarget", ""),
     ],

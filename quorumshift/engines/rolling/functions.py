@@ -97,13 +97,14 @@ _ROLES = {
             *_LIST_TASKS,
         ),
     ),
-    "Locker": _Role(("Act", "AnswerSucceeded", "Conclude"), _LOCK),
+    "Locker": _Role(("PollDeployment",), (*_LOCK, *_UPDATE)),  # it deploys a pinned tag again
+    "Mover": _Role(("Act", "AnswerSucceeded", "Conclude"), _LOCK),
     "Deployer": _Role(
         ("MakeRoom", "CreateDeployment", "StopDeployment", "NotifyFailed"),
         (*_READ_DEPLOYMENT, *_LIST_TASKS, *_UPDATE, *_WRITE_STATE, "sns:Publish", LIST_DEPLOYS),
     ),
     "Follower": _Role(
-        (RECONCILE, KEEP, REPAIR, "PollDeployment", "PollRollback"),
+        (RECONCILE, KEEP, REPAIR, "PollRollback"),
         (*_LOCK, *_UPDATE, START_DEPLOY, LIST_DEPLOYS, *_START_REPAIR, READ_INSTANCES),
     ),
     SAVE_SNAPSHOT: _Role((SAVE_SNAPSHOT,), _OBSERVE),
