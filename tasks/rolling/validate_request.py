@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.maintenance.plan import DUE
+from quorumshift.domain.request.request import SKIP
 from quorumshift.domain.rules import Due
-from quorumshift.guard.starting import FOLLOW, RESTART
+from quorumshift.guard.starting import FOLLOW, RESTART, is_automatic
 from tasks.rolling.wiring import deployments
 from tasks.validate_request import handler as validate
 from tasks.wiring import answers_ping, wiring
@@ -41,6 +43,8 @@ def _follow(event: dict[str, Any], context: object) -> dict[str, Any]:
         raise InvalidRequest("follow: must be true, and cannot name something to deploy")
     found = validate({**event, "input": {"overrideFreeze": FOLLOW, **rest}}, context)
     found["request"] |= {"overrideFreeze": rest.get("overrideFreeze", ""), FOLLOW: True}
+    if is_automatic(DeployState.read(event)):  # two reconcilers may each have started one
+        found["request"]["whenBusy"] = SKIP
     services = deployments().fleet.survey()
     if not deployments().known(services).changed(services):
         found["skipped"] = "ECS deploys nothing that could be followed"

@@ -79,6 +79,7 @@ begin                |                                        |          | runni
 go on                | observe mixed                          |          | running, good
 end                  | complete new                           |          | succeeded, new
 one at a time        | deploy mixed                           |          | running, good, refuses
+and one execution    | again mixed                            |          | running, good, refuses
 roll back            | condemn mixed                          |          | rollingBack, good, sends
 stop                 | stop mixed                             | holds    | rollingBack, good, sends
 end a rollback       | condemn mixed, complete old            |          | rolledBack, good

@@ -167,7 +167,7 @@ def _why_refused(last: Record | None, event: Requested, at: Situation) -> str:
         not request.restart and (is_held or request.when_busy == REPLACE)
     )
     then = "Wait until it has ended, or stop it, then deploy again"
-    if last and last.is_open and not event.automatic:
+    if last and last.is_open:
         return f"deployment {last.id} is under way. {then}"
     if moving and not supersedes:
         return f"ECS is deploying {and_list(sorted(moving))}. {then}"

@@ -263,6 +263,11 @@ BAD_DAYS = {
         3,
         "bad:alarm@412.9 revert@542.1 task@424.3#3",
     ),
+    "two reconcilers each start an execution": (
+        "each,outside,forced",
+        4,
+        "stop:deploy@367.9#3 skip@370.9#5 stop:handover@373.9#1",
+    ),
     # The guard came late, and ECS had finished some services with a version that was not proven.
     "a second version follows an unproven one": (
         "each-joining,outside,deaf",
