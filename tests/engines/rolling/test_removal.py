@@ -143,7 +143,7 @@ def test_no_update_releases_a_lock_even_if_it_removes_the_resource(guarded):
         assert guarded.protected() == [True, True, True]
     group = f"/aws/lambda/{guarded.name}-release-locks"
     said = guarded.world.client("logs").filter_log_events(logGroupName=group)["events"]
-    assert sum("released 0 locks" in one["message"] for one in said) == 4  # and one check
+    assert sum("released 0 locks" in one["message"] for one in said) == 5  # two are checks
 
 
 def test_a_refused_release_fails_the_deletion_which_can_be_repeated(guarded):
