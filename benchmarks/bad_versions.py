@@ -45,7 +45,8 @@ def cost(shape: str, flaw: str) -> Cost:
     world.hub.looks = look
     wrong = world.run().wrong
     verdict = max(c.at for c in world.calls.made if (c.by, c.api) == (POLL_DEPLOYMENT, "raft"))
-    restored = (one.made for one in world.service.made if one.revision not in world.service.bad)
+    back = ("update_service", "stop_service_deployment")
+    restored = (one.at for one in world.calls.made if one.operation in back)
     return Cost(min(at for at in restored if at > verdict) - verdict, exposed, wrong)
 
 

@@ -83,12 +83,12 @@ class Store:
         return StoredJournal(self, kind, name, most, self.stream(kind, name) if audited else None)
 
     def audit(self, write: Callable[[], None]) -> None:
-        """Write to the log. No fault of it holds anything up."""
+        """Write to the log, as far as that answers."""
         if self.clock.now() < self._audits_from:
             return
         try:
             write()
-        except Exception as error:  # noqa: BLE001 # see above
+        except Exception as error:  # noqa: BLE001 # no fault of the log holds a step up
             self._audits_from = self.clock.now() + _NO_LOG_SECONDS
             print(one_line(f"quorumshift: the evidence log lacks a line: {error}"), file=sys.stderr)
 
