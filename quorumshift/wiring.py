@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.deployment.marks import StopRequest
     from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.domain.maintenance.plan import DuePlan
+    from quorumshift.domain.messages.outcome import Messages
     from quorumshift.engines.blue_green import BlueGreen, HandoverPorts
     from quorumshift.ports.deployments import (
         AlarmReader,
@@ -528,11 +529,15 @@ class Wiring:
         )
 
     @cached_property
+    def messages(self) -> Messages:
+        return self.engine.messages(self.settings.service)
+
+    @cached_property
     def approver(self) -> Approver:
         from quorumshift.usecases.approvals import Approver
 
-        answers, by_node = self.engine.hook_answers(self.client), bool(self.node_by_node)
-        return Approver(self.evidence(), answers, self.handovers, self.clock, by_node)
+        answers, then = self.engine.hook_answers(self.client), self.messages.after_approval
+        return Approver(self.evidence(), answers, self.handovers, self.clock, then)
 
     @cached_property
     def checks(self) -> HookChecks:

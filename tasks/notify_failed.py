@@ -8,7 +8,7 @@ from typing import Any
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import TrafficAstray
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.outcome import failed, may_still_be_created
+from quorumshift.domain.messages.outcome import may_still_be_created
 from quorumshift.usecases.retries import deliver, find_deployment
 from tasks.wiring import answers_ping, wiring
 
@@ -28,5 +28,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     result = w.finalizer.after_failure(arn, since, known)
     measured = state.failure and state.failure.name == TrafficAstray.__name__  # in its cause
     now = result.standing if measured else w.traffic_meter.complete(result)
-    outcome = deliver(failed(w.settings.service, state, now, result.touched), w.notifier, w.clock)
+    outcome = deliver(w.messages.failed(state, now, result.touched), w.notifier, w.clock)
     return {**to_json(outcome), "touched": result.touched}

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.outcome import rolling_back
 from tasks.wiring import answers_ping, wiring
 
 
@@ -13,6 +12,6 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.notification``: ``{"subject"}``."""
     w = wiring()
-    notification = rolling_back(w.settings.service, DeployState.read(event), w.policy)
+    notification = w.messages.rolling_back(DeployState.read(event), w.policy)
     w.notifier.publish(notification.subject, notification.message)
     return {"subject": notification.subject}

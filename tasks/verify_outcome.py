@@ -6,7 +6,6 @@ from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.outcome import deployed
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -24,4 +23,4 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if not verified.another:
         found["serving"] = w.traffic_meter.require(state.revision.new)
     state = DeployState.read({**event, "outcome": found})
-    return {**to_json(deployed(w.settings.service, state, verified.another)), **found}
+    return {**to_json(w.messages.deployed(state, verified.another)), **found}

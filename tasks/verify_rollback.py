@@ -6,7 +6,6 @@ from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.outcome import rolled_back
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -24,4 +23,4 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if not verified.another:
         found["serving"] = w.traffic_meter.require(state.revision.old)
     state = DeployState.read({**event, "outcome": found})
-    return {**to_json(rolled_back(w.settings.service, state, w.policy, verified.another)), **found}
+    return {**to_json(w.messages.rolled_back(state, w.policy, verified.another)), **found}

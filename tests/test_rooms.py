@@ -17,6 +17,15 @@ AMBIGUOUS = {"http", "ecs"}
 """Also a scheme, or a service of AWS. They count only beside a selector."""
 CAST = "quorumshift.engines.blue_green.__init__"
 """It checks the class only to raise an error."""
+FLAGS = {"shifts_traffic", "polls_in_function", "node_by_node"}
+READS_THE_GUARD = dict.fromkeys(
+    (
+        "quorumshift.guard.views.fleet",
+        *(f"quorumshift.cli.commands.{name}" for name in ("resume", "wait", "undo")),
+    ),
+    frozenset({"node_by_node"}),
+)
+"""The guard's own commands, and ``stop``, which follows a hold's rollback, take its reader."""
 
 
 def leaks(source, module):
@@ -92,7 +101,7 @@ def questions(source, module):
     for node in ast.walk(ast.parse(source)):
         named = getattr(node, "attr", None) or getattr(node, "id", None)
         by_class = isinstance(node, ast.Call) and getattr(node.func, "id", "") == "isinstance"
-        if named in ("shifts_traffic", "polls_in_function") or (
+        if named in FLAGS - READS_THE_GUARD.get(module, set()) or (
             by_class and "BlueGreen" in ast.unparse(node) and module != CAST
         ):
             yield f"{module}:{node.lineno}"
@@ -104,7 +113,12 @@ def test_nobody_asks_which_sort_of_engine_it_is():
 
 @pytest.mark.parametrize(
     "planted",
-    ["w.engine.shifts_traffic", "polls_in_function = True", "isinstance(engine, BlueGreen)"],
+    [
+        "w.engine.shifts_traffic",
+        "state.node_by_node",
+        "polls_in_function = True",
+        "isinstance(engine, BlueGreen)",
+    ],
 )
 def test_a_planted_question_is_found(planted):
     assert list(questions(planted, "quorumshift.cli.main"))

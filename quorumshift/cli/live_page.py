@@ -23,7 +23,7 @@ from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.report.findings import node_by_node, waits_for_approval
+from quorumshift.report.views import view_of
 from quorumshift.report.web.page import as_html
 
 if TYPE_CHECKING:
@@ -253,14 +253,6 @@ _ANSWERS = {
 that a stale page cannot decide the next pause."""
 
 
-def _of_rolling(name: str) -> str:
-    """What a button does in a rolling deployment."""
-    if name not in _ANSWERS:
-        return "Stop this deployment and roll it back, one node at a time."
-    pause, approves, _ = _ANSWERS[name]
-    return f"Go on: {pause.then_by_node}." if approves else "Replace no further node with it."
-
-
 class WebView:
     """Shows a deployment in the browser. ``model``: takes the events. ``url``: the page's
     address."""
@@ -282,15 +274,19 @@ class WebView:
         add_handovers(model, self._service.handover_histories)
         actions: list[dict[str, str]] = []
         if execution.running:
-            waits = waits_for_approval(model.document)
+            view = view_of(model.document)
+            waits = view.waits_for_approval()
             actions = [
-                {"name": name, "does": does, **(_APPROVE if approves else _REJECT)}
+                {
+                    "name": name,
+                    "does": view.button(does, pause, approves=approves),
+                    **(_APPROVE if approves else _REJECT),
+                }
                 for name, (pause, approves, does) in _ANSWERS.items()
                 if pause is waits
             ]
-            actions += [] if "stop" in model.document else [_STOP]
-        if node_by_node(model.document):
-            actions = [{**one, "does": _of_rolling(one["name"])} for one in actions]
+            stop = {**_STOP, "does": view.button(_STOP["does"], None)}
+            actions += [] if "stop" in model.document else [stop]
         self._page.tell({**model.more(execution, time.time()), "actions": actions})
 
     def complain(self, text: str) -> None:

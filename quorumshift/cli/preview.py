@@ -10,10 +10,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift import registry
-from quorumshift.cli.service import Cluster, Service
+from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
-from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import ALWAYS_KNOWN
@@ -21,8 +19,6 @@ from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.images import with_digest, with_tag
 from quorumshift.domain.request.preview import Change, Preview, changes
 from quorumshift.domain.request.request import CURRENT, REPLACE, Request, parse_request
-from quorumshift.ports.deployments import NodeByNode
-from quorumshift.report.forecast import PlanPreview, preview_handover
 from quorumshift.usecases.revisions import Choice, Revisions
 
 _LOOKS_BACK = 5
@@ -43,11 +39,10 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
 
     Raises ``InvalidRequest`` when what it names does not exist, and ``ObservationFailed``.
     """
-    nodes = service.node_by_node
-    shifts = None if nodes else service.blue_green.traffic_plan(service.context)
+    views = service.views
     choice, differ = _of_file(service, request, file) if file else _of_request(service, request)
     live, after = choice.live, None if choice.copy else choice.base
-    hold = nodes.hold() if nodes else None
+    hold = views.hold()
     active = None if hold else service.deployments.active()
     replaces = bool(active) and request.when_busy == REPLACE
     refusals, notes = ([], []) if replaces else _running(service, active)
@@ -60,32 +55,28 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     rings = ringing(service)
     if request.ignore_alarms:
         notes += _ignored(rings)
-    elif (hold and not hold.frozen) or (
-        rings and nodes and nodes.repairs(replace(request, as_served=False))
-    ):
+    elif (hold and not hold.frozen) or (rings and views.repairs(replace(request, as_served=False))):
         notes += [f"alarm {one.name} fires already, so it does not stop this one" for one in rings]
     elif replaces:
         notes += [_must_end(alarm) for alarm in rings]
     else:
         refusals += [_stops(alarm) for alarm in rings]
-    handover = others = ""
+    handover = ""
     if hold:
         notes.append(f"it takes the place of {hold.deployment}, which is held: {hold.cause}")
     elif active is None:
-        handover, unsafe, waits = _order(service, nodes, request) if nodes else _votes(service)
-        refusals += unsafe
-        notes += waits
-    if nodes:  # a file is judged once it is registered
-        refusals += [] if file else nodes.refusals(request, choice.base, choice.image)
-        others = nodes.others(request, choice.base, same=after == live)
-    return Preview(
+        order = views.order(request)
+        handover = order.summary
+        refusals += [_busy(order.busy)] if order.busy else order.refusals
+        notes += order.waits
+    found = Preview(
         before=live,
         after=after,
         image=choice.image or None,
         changes=differ,
         config=request.deployment_config,
-        steps=shifts.steps(request.deployment_config) if shifts else (),
-        termination_minutes=shifts.termination_minutes() if shifts else 0,
+        steps=(),
+        termination_minutes=0,
         handover=handover,
         irreversible=request.irreversible and (after != live or choice.moved),
         bake_minutes=service.configuration.deployment.bake_minutes,
@@ -98,8 +89,8 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         region=service.account.region,
         asked=_asked(request, file),
         as_served=choice.as_served,
-        others=others,
     )
+    return views.preview(found, request, choice, registered=file is None)
 
 
 def _asked(request: Request, file: DefinitionFile | None) -> str:
@@ -225,55 +216,6 @@ def _ignored(rings: tuple[Alarm, ...]) -> list[str]:
     names = "; ".join(f"{one.name} ({one.reason})" for one in rings)
     now = f"; in ALARM state now: {names}" if rings else ""
     return [f"no alarm stops this deployment{now}. Watch it yourself"]
-
-
-def _votes(service: Service) -> tuple[str, list[str], list[str]]:
-    """Return a summary of the handover, why it would be refused now, and what it would wait for."""
-    from quorumshift.domain.handover.steps import PlanDecision
-
-    cluster = Cluster(service)
-    look = cluster.look(None)
-    if look.busy:  # a deployment started after we queried the engine
-        return "", [_busy(look.busy)], []
-    seen = look.cluster
-    verdict = cluster.verdict(seen)
-    refusals = [verdict.sentence] if verdict.decision is Decision.ABORT else []
-    notes = [f"waited for: {verdict.sentence}"] if verdict.decision is Decision.WAIT else []
-    prospect = preview_handover(seen, Colour.GREEN, cluster.dialect, cluster.policy)
-    if prospect.plan.decision is PlanDecision.BLOCKED and not refusals:
-        refusals.append(f"the votes cannot be handed over: {prospect.plan.sentence}")
-    return _path(prospect), refusals, notes
-
-
-def _order(
-    service: Service, nodes: NodeByNode, request: Request
-) -> tuple[str, list[str], list[str]]:
-    """The same for a rolling deployment. A node that is down may be why it goes back."""
-    from quorumshift.cli.node_by_node import observe_fleet, predict
-    from quorumshift.report.node_plan import summary
-
-    state = observe_fleet(service, nodes)
-    if state.busy:
-        return "", [_busy(state.busy)], []
-    verdict = Cluster(service).verdict(state.seen)
-    sick = verdict.decision is not Decision.PROCEED
-    if sick and nodes.repairs(request) and not state.seen.unsupported:
-        return "", [], [f"a node that is not healthy goes first: {verdict.sentence}"]
-    if verdict.decision is Decision.ABORT:
-        return "", [verdict.sentence], []
-    if verdict.decision is Decision.WAIT:
-        return "", [], [f"waited for: {verdict.sentence}"]
-    prospect = predict(service, state, service.settings.ecs_services)
-    if not prospect.safe:
-        return "", [f"not all nodes can be replaced: {prospect.plan.sentence}"], []
-    return f"{summary(prospect)}; `quorumshift plan` shows each step", [], []
-
-
-def _path(prospect: PlanPreview) -> str:
-    from quorumshift.report.plan import goal_of
-
-    text = goal_of(prospect)
-    return f"{text}; `quorumshift plan` shows each step" if len(prospect.plan.path) > 1 else ""
 
 
 def checked(request: dict[str, Any], usual: Deployment) -> Request:

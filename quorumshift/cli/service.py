@@ -9,6 +9,7 @@ import os
 import socket
 import sys
 from collections.abc import Callable, Collection
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -27,6 +28,7 @@ from quorumshift.wiring import Wiring
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.account import Account
     from quorumshift.adapters.aws.functions import ObserveFunction
+    from quorumshift.cli.views import Views
     from quorumshift.config import Configuration
     from quorumshift.domain.cluster.health import Verdict
     from quorumshift.domain.cluster.observation import ClusterObservation
@@ -139,6 +141,11 @@ class Service(Wiring):
         return self.account.arn("states", f"stateMachine:{getattr(self.names, resource)}")
 
     @functools.cached_property
+    def views(self) -> Views:
+        """What the commands show for this engine."""
+        return import_module(self.engine.views).VIEWS(self)
+
+    @functools.cached_property
     def account(self) -> Account:
         """The account and region of the service."""
         from quorumshift.adapters.aws.account import Account
@@ -170,10 +177,7 @@ class Service(Wiring):
     def serving(self, healthy: Collection[str] | None = None) -> dict[str, str]:
         """The revision that serves, its image, and what users reach, as measured now. ``healthy``:
         the tasks of the healthy nodes, if they are known."""
-        if nodes := self.node_by_node:
-            live, users = nodes.serving(healthy)
-        else:
-            live, users = self.definitions.live(), self.traffic_meter.describe()
+        live, users = self.views.serving(healthy)
         return {
             "taskDefinition": live,
             "image": live and self.definitions.image(live),

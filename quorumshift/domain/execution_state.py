@@ -205,10 +205,8 @@ class DeployState(_State):
 
     ``room``: the preemption of another deployment. ``snapshot``: whether one must be saved.
     ``missed``, ``missed_of_rollback``: the failed polls of the deployment and of its rollback.
-    ``node_by_node``: the engine replaces one node at a time, and has no traffic and no hooks.
     """
 
-    node_by_node: bool = False
     execution: ExecutionRef = field(default_factory=ExecutionRef)
     timing: Timing = field(default_factory=Timing)
     room: Preempted | None = None

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
     from quorumshift.config.keys import OwnKeys
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.messages.outcome import Messages
     from quorumshift.function_specs import EngineFunctions
     from quorumshift.ports.deployments import (
         AlarmReader,
@@ -70,6 +71,8 @@ class Engine(ABC):
     digests of the new tasks."""
     refusals: Mapping[str, str] = MappingProxyType({})
     """Option of a command → why it does not work with this engine."""
+    views = "quorumshift.cli.views"
+    """The module whose ``VIEWS`` says what the commands show. Only a command loads it."""
 
     @property
     @abstractmethod
@@ -102,6 +105,12 @@ class Engine(ABC):
         from quorumshift.adapters.aws.streams import LogStorage
 
         return LogStorage(context.client("logs"), context.settings.evidence_group, context.clock)
+
+    def messages(self, service: str) -> Messages:
+        """Return what words the notifications of its executions."""
+        from quorumshift.domain.messages.outcome import Messages
+
+        return Messages(service)
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
         """Return the server kind's client, or a wrapper of it."""

@@ -10,6 +10,7 @@
 ``loop``        observes, decides and acts
 ``starting``    begins a deployment
 ``reconciler``  guards the cluster while no execution does
-``commands``    answers ``status``, ``plan`` and ``stop``
+``commands``    reads for ``status`` and ``plan``, and does ``stop``
+``views``       messages, and what the commands and the page show
 ==============  ==============================================================================
 """

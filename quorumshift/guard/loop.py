@@ -18,7 +18,6 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.locks import locked_votes, our_locks
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.messages.notice import waits_between_nodes
 from quorumshift.domain.recovery.periodic import RENEW_BELOW
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.rules import Rule
@@ -33,6 +32,7 @@ from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import ServiceState
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.decisions.verdict import FROZEN
+from quorumshift.guard.views.messages import GuardMessages
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
@@ -409,6 +409,6 @@ class Guard:
     ) -> Poll:
         if key in poll.memory.notified:
             return poll
-        found = waits_between_nodes(self.settings.service, poll.deployment.id, title, text, pause)
+        found = GuardMessages(self.settings.service).waits(poll.deployment.id, title, text, pause)
         self.notifier.publish(found.subject, found.message)
         return replace(poll, memory=replace(poll.memory, notified=(*poll.memory.notified, key)))

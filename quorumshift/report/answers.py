@@ -9,7 +9,7 @@ from typing import Any
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.data import table
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
-from quorumshift.report.findings import is_declared
+from quorumshift.report.reading import is_declared
 
 Status = Mapping[str, Any]
 

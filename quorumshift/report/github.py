@@ -10,9 +10,10 @@ from typing import TextIO
 
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.text import as_json, job_data, job_line, markdown, page
-from quorumshift.report.findings import Document, node_by_node
+from quorumshift.report.reading import Document
 from quorumshift.report.record import facts, line, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
+from quorumshift.report.views import view_of
 
 
 class JobLog:
@@ -94,7 +95,7 @@ def as_markdown(record: Document, timeline: Timeline, console: str = "", footer:
         f"## {_SIGNS.get(ending, '❌')} {markdown(titled(record))}",
         markdown(record["cause"]),
         _facts(record, console),
-        _checks(record["checks"], "check" if node_by_node(record) else "hook"),
+        _checks(record["checks"], view_of(record).check),
         "### States\n\n" + picture(timeline.visits, _COLOURS.get(ending, "#cf222e")),
         _timeline(worth_a_line(timeline.entries)),
         footer,

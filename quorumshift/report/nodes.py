@@ -199,12 +199,12 @@ def as_shown(rows: Sequence[NodeRow]) -> list[NodeRow]:
 
 
 def node_rows(
-    seen: ClusterObservation, policy: Policy, *, deploying: bool, node_by_node: bool = False
+    seen: ClusterObservation, policy: Policy, *, deploying: bool, why_released: str = ""
 ) -> tuple[NodeRow, ...]:
     """All nodes, in the order of their short names. The options are those of ``unlocked_votes``."""
     names = Nodes(seen)
     health = health_of(seen, policy)
-    reasons = unlocked_votes(seen, policy, deploying=deploying, node_by_node=node_by_node)
+    reasons = unlocked_votes(seen, policy, deploying=deploying, why_released=why_released)
     nodes = {node.address: node for node in seen.nodes}
     return tuple(
         NodeRow(

@@ -21,14 +21,14 @@ from quorumshift.domain.recovery.lone_restart import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.text import one_line
 from quorumshift.report.answers import answer_rows
-from quorumshift.report.findings import (
+from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
+from quorumshift.report.reading import (
     cluster_line,
     phase_text,
     ruled,
     short,
     stop_request,
 )
-from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.record import clock, head, what
 from quorumshift.report.wrapping import WIDTH, folded
 
@@ -234,8 +234,9 @@ _NO_WAY_BACK = (
 _FIRST = "it is stopped and rolled back first, unless it cannot be undone any more"
 
 
-def preview_page(preview: Preview) -> str:
-    """What changes, how traffic and votes move, and why it would be refused now."""
+def preview_page(preview: Preview, course: Sequence[tuple[str, str]] = ()) -> str:
+    """What changes, how traffic and votes move, and why it would be refused now. ``course``: the
+    labels and texts that say how it goes, if it shifts no traffic."""
     bake = 0 if preview.irreversible else preview.bake_minutes
     rows = [
         ("account", preview.account and f"{preview.account} in {preview.region}"),
@@ -244,7 +245,7 @@ def preview_page(preview: Preview) -> str:
         ("from", short(preview.before)),
         ("to", short(preview.after) or "a new revision"),
         *_changed(preview),
-        *(_shifts(preview, bake) if preview.steps else _rolls(preview)),
+        *(course or _shifts(preview, bake)),
         ("CAUTION", _NO_WAY_BACK if preview.irreversible else ""),
         ("CAUTION", risk_of_baking(bake) if bake else ""),
         *(("CAUTION", text) for text in preview.warnings),
@@ -263,15 +264,6 @@ def _shifts(preview: Preview, bake: int) -> list[tuple[str, str]]:
         ("blue", f"ends {preview.termination_minutes + bake} min after the last step"),
         ("approval", _asks(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
         ("votes", preview.handover),
-    ]
-
-
-def _rolls(preview: Preview) -> list[tuple[str, str]]:
-    asks = (one.then_by_node for one in (TRAFFIC, HANDOVER) if one.name in preview.approve)
-    return [
-        ("others", preview.others),
-        ("nodes", preview.handover or "one at a time, the leader last"),
-        *(("approval", f"needed before {then}: `quorumshift approve`") for then in asks),
     ]
 
 

@@ -17,24 +17,20 @@ from rich.text import Text
 from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
 from quorumshift.domain.text import pass_or_fail
-from quorumshift.report.findings import (
+from quorumshift.report.reading import (
     Document,
     alarms,
     alarms_ignored,
     build_line,
     checks,
     failures,
-    node_by_node,
     nodes,
     short,
-    sides,
     stages,
     texts,
     tolerance_line,
-    traffic,
     verdict,
     waits_for,
-    waits_for_approval,
 )
 from quorumshift.report.record import (
     clock,
@@ -48,6 +44,7 @@ from quorumshift.report.record import (
 )
 from quorumshift.report.terminal import traffic_bar
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
+from quorumshift.report.views import view_of
 
 NEWS = 8
 """How many of the latest timeline entries are shown if there is room."""
@@ -137,29 +134,28 @@ def _grid(rows: Iterator[tuple[str, RenderableType]]) -> Table:
 def _rows(
     seen: Scene, found: Mapping[str, Any], now: float
 ) -> Iterator[tuple[str, RenderableType]]:
-    document = seen.place.document
+    document, view = seen.place.document, view_of(seen.place.document)
     yield "deploys", _deploys(found)
     yield "states", _states(seen, now)
     if build_line(document) and not found["revision"]:
         yield "build", build_line(document)
     if known := stages(document):
-        yield "nodes" if node_by_node(document) else "stages", _stages(known)
+        yield view.stages, _stages(known)
     if seen.execution.running and (waits := waits_for(document)):
         yield "now", waits
-    if weights := traffic(document):
+    if weights := view.traffic():
         yield "traffic", traffic_bar(float(weights["green"]))
     if reason := table(document, "rollback").get("reason"):
         yield "rollback", str(reason)
     yield from _hooks(document)
     yield from _alarms(document)
     if failed := failures(document):
-        which = "new" if node_by_node(document) else "of green"
-        text = f"{len(failed)} {which} stopped; the last one: {failed[-1]['reason']}"
+        text = f"{len(failed)} {view.new} stopped; the last one: {failed[-1]['reason']}"
         yield "tasks", Text(text, style="red")
     yield from _cluster(document)
     if found["cause"]:
         yield "cause", Text(found["cause"], style="yellow")
-    if seen.execution.running and (pause := waits_for_approval(document)):
+    if seen.execution.running and (pause := view.waits_for_approval()):
         text = f"waits for `quorumshift approve` or `quorumshift reject` ({pause.name})"
         yield "approval", Text(text, style="bold yellow")
     if seen.note:
@@ -177,8 +173,8 @@ def _deploys(found: Mapping[str, Any]) -> str:
     revision = table(found, "revision")
     moved = " → ".join(short(revision[key]) for key in ("from", "to") if revision.get(key))
     deployment = f", {found['deployment']}" if found["deployment"] else ""
-    undone = f", rolled back by {found['rollback']}" if found["rollback"] else ""
-    undone = "" if node_by_node(found) else undone
+    undo = view_of(found).undone_by(found["rollback"])
+    undone = f", rolled back by {undo}" if undo else ""
     return f"{moved or what(found['request'])}{deployment}{undone}"
 
 
@@ -215,7 +211,7 @@ def _hooks(document: Document) -> Iterator[tuple[str, RenderableType]]:
             for name, passed, _ in told
         ]
         complaints = [f"{name}: {why}" for name, passed, why in told if not passed]
-        yield "checks" if node_by_node(document) else "hooks", _listed(said, complaints)
+        yield f"{view_of(document).check}s", _listed(said, complaints)
 
 
 def _listed(words: list[Text], complaints: list[str]) -> RenderableType:
@@ -243,7 +239,7 @@ def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
     for colour, same in groupby(members, key=lambda node: str(node["colour"])):
         rows = [_standings(standing, list(those), leader) for standing, those in _grouped(same)]
         style = colour if colour in ("blue", "green") else ""
-        yield sides(document).get(colour, "others"), Text("; ".join(rows), style=style)
+        yield view_of(document).sides().get(colour, "others"), Text("; ".join(rows), style=style)
     if said and said.get("decision") != "proceed":
         why = " ".join(texts(said, "reasons"))
         why = tolerance_line(table(said, "evidence")) if waits_for(document) else why

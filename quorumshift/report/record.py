@@ -12,25 +12,17 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
 from quorumshift.domain.messages.failure import STATUS, Command, Failure, first_command
 from quorumshift.domain.request.request import FOLLOWS
-from quorumshift.domain.rules import Phase
 from quorumshift.domain.text import one_line, pass_or_fail
-from quorumshift.report.findings import (
+from quorumshift.report.reading import (
     Document,
     checks,
-    last_poll,
-    node_by_node,
-    phase,
     phase_text,
-    rollout,
     ruled,
     short,
-    stages,
     stop_request,
-    traffic,
-    waits_for,
-    waits_for_approval,
 )
 from quorumshift.report.timeline import TimelineEntry
+from quorumshift.report.views import view_of
 from quorumshift.report.wrapping import folded
 from quorumshift.states import SKIPPED, STATES
 
@@ -160,8 +152,9 @@ def failure_of(execution: Execution, place: Position) -> Failure:
 def next_command(execution: Execution, place: Position) -> Command:
     """Choose the command that the operator most likely needs next."""
     result, state = ending(execution.status, place), DeployState.read(place.document)
+    view = view_of(place.document)
     if result is ExecutionResult.RUNNING:
-        if waits_for_approval(place.document):
+        if view.waits_for_approval():
             then = "held" if state.deployment.held_if_bad else "rolled back"
             return Command("quorumshift approve", f"or reject: then it is {then}")
         if "rollback" in place.document or state.deployment.restores:
@@ -169,8 +162,7 @@ def next_command(execution: Execution, place: Position) -> Command:
         stop = f"quorumshift stop {execution.name}"
         return Command(stop, "rolls it back; Ctrl-C only stops watching")
     if result is ExecutionResult.DEPLOYED:
-        same = state.revision.old == state.revision.new
-        if state.node_by_node and (same or state.deployment.restores):
+        if not view.messages.has_something_to_undo(state):
             return STATUS
         return Command("quorumshift rollback", "goes back to the revision before")
     return failure_of(execution, place).command
@@ -192,7 +184,7 @@ def facts(document: Document) -> dict[str, str]:
         "from": short(revision.get("from")),
         "to": short(revision.get("to")),
         "image": revision.get("image"),
-        "traffic": not node_by_node(document) and request.get("deploymentConfig"),
+        "traffic": view_of(document).request().get("deploymentConfig"),
         "deployment": document["deployment"],
         "rollback": document["rollback"],
         "stands at": document["state"] if document["ending"] == ExecutionResult.RUNNING else "",
@@ -207,7 +199,7 @@ def facts(document: Document) -> dict[str, str]:
 
 def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
     """An execution as JSON values: what it deploys, and how far it got. ``now``: epoch seconds."""
-    document = place.document
+    document, view = place.document, view_of(place.document)
     end = now if execution.stopped is None else execution.stopped
     return {
         "execution": execution.name,
@@ -222,47 +214,13 @@ def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
         "replaces": DeployState.read(document).preempted or None,
         "deployment": table(document, "deployment").get("id"),
         "rollback": table(document, "rollback").get("undo"),
-        "traffic": (dict(traffic(document)) or None) if execution.running else None,
+        "traffic": (dict(view.traffic()) or None) if execution.running else None,
         "checks": [dict(check) for check in checks(document)],
         "started": moment(execution.started),
         "seconds": round(end - execution.started, 1),
         "next": next_command(execution, place).line,
-        **({"nodeByNode": _progress(execution, place)} if node_by_node(document) else {}),
+        **view.progress(execution, place),
     }
-
-
-def _progress(execution: Execution, place: Position) -> dict[str, Any]:
-    """How far a rolling deployment is."""
-    document = place.document
-    state, rollback = DeployState.read(document), table(document, "rollback")
-    statuses = [stage["status"] for stage in stages(document)]
-    waits = waits_for(document) or str(rollback.get("reason") or "")
-    ended = (rollout(document), table(rollback, "rollout"))
-    superseded = any(one.get("replacedBy") for one in ended)
-    poll = last_poll(document) if execution.running else {}
-    return {
-        "services": list(state.deployment.services),
-        "nodes": len(statuses),
-        "replaced": statuses.count("done"),
-        "waitsFor": waits if execution.running else "",
-        "restores": state.deployment.restores,
-        "superseded": superseded,
-        "held": state.outcome.held,
-        "phase": _phase(ending(execution.status, place), document, superseded=superseded),
-        "rule": poll.get("rule"),
-        "due": poll.get("due") or [],
-    }
-
-
-def _phase(result: ExecutionResult, document: Document, *, superseded: bool) -> str:
-    if table(document, "outcome").get("held"):
-        return Phase.HELD.value
-    if result is ExecutionResult.RUNNING:
-        return phase(document)
-    back = Phase.SUPERSEDED if superseded else Phase.ROLLED_BACK
-    went = Phase.ROLLED_BACK if table(document, "deployment").get("restores") else Phase.DEPLOYED
-    ends = {ExecutionResult.DEPLOYED: went, ExecutionResult.ROLLED_BACK: back}
-    return ends.get(result, Phase.ENDED).value
 
 
 def what(request: Document) -> str:

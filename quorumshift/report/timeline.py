@@ -15,7 +15,8 @@ from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import StageStatus
 from quorumshift.domain.deployment.strategy import STAGES
 from quorumshift.domain.messages.execution import Event, EventType, Position
-from quorumshift.report.findings import Document, approval, findings, stages
+from quorumshift.report.findings import findings
+from quorumshift.report.reading import Document, approval, stages
 from quorumshift.states import DEPLOYMENT, STATES, WAITS
 
 

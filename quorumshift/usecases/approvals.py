@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from operator import attrgetter
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import (
@@ -84,7 +85,7 @@ class Approver:
     answers: HookAnswers
     handovers: Handovers
     clock: Clock
-    node_by_node: bool = False
+    after_approval: Callable[[Pause], str] = attrgetter("then")
 
     def waits(self, deployment: str) -> str:
         """Return the pause at which a running deployment waits for an approval, or empty."""
@@ -108,7 +109,7 @@ class Approver:
         """
         known = approval_of(self.evidence.read(deployment), pause)
         if known.question is None:
-            which = f" before {pause.leads_to(self.node_by_node)}" if pause else ""
+            which = f" before {self.after_approval(pause)}" if pause else ""
             raise InvalidRequest(
                 f"deployment {deployment} does not wait for an approval{which}; "
                 "`quorumshift watch` shows when it does"

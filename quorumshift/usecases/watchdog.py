@@ -19,7 +19,7 @@ from quorumshift.domain.errors import InvalidRequest, Transient, without_retry_h
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.domain.messages.notice import Notification, cleaned_up, resumed
-from quorumshift.domain.messages.outcome import failed
+from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
 from quorumshift.names import HOOKS, kebab
@@ -131,7 +131,7 @@ class Watchdog:
             execution=ExecutionRef(ended.arn),
             deployment=DeploymentRef(deployment or ""),
         )
-        outcome = failed(self.settings.service, state, now, result.touched)
+        outcome = Messages(self.settings.service).failed(state, now, result.touched)
         self.notifier.publish(outcome.subject, outcome.message)
         return {"touched": result.touched, "cause": outcome.cause}
 

@@ -10,13 +10,13 @@ from quorumshift.domain.deployment.marks import build_mark
 from quorumshift.domain.errors import RollbackFailed, Transient
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.failure import ways_out
-from quorumshift.domain.messages.outcome import failed, held
 from quorumshift.guard.decisions.events import Condemned
 from quorumshift.guard.decisions.memory import last_cache
 from quorumshift.guard.decisions.record import Record, Status, id_for
 from quorumshift.guard.decisions.services import running_text
 from quorumshift.guard.decisions.verdict import FROZEN, HELD, TWINS
 from quorumshift.guard.starting import FOLLOW, requested
+from quorumshift.guard.views.messages import GuardMessages
 from quorumshift.usecases.retries import deliver
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -40,9 +40,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         why = table(last, "meaning").get("error")
         twins = why == TWINS
         ways = record.ways_out(twins=twins) if record else ways_out(why == FROZEN, twins=twins)
-        outcome = held(w.settings.service, state, now, ways)
+        outcome = GuardMessages(w.settings.service).held(state, now, ways)
     else:
-        outcome = failed(w.settings.service, state, now, touched)
+        outcome = w.messages.failed(state, now, touched)
     outcome = deliver(outcome, w.notifier, w.clock)
     return {**to_json(outcome), "touched": touched, "held": is_held}
 

@@ -11,7 +11,6 @@ from quorumshift.domain.deployment.progress import HookResult, answers_that_coun
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.facts import derive_facts
-from quorumshift.domain.messages.outcome import deployed
 from quorumshift.domain.rules import Phase
 from quorumshift.guard.decisions.memory import Poll
 from quorumshift.guard.decisions.services import running_text
@@ -23,7 +22,7 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.outcome``."""
     found, state, another = measured(event)
-    return {**to_json(deployed(wiring().settings.service, state, another)), **found}
+    return {**to_json(wiring().messages.deployed(state, another)), **found}
 
 
 def measured(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState, str]:

@@ -6,7 +6,6 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import to_json
-from quorumshift.domain.messages.outcome import rolled_back
 from tasks.rolling.verify_outcome import measured
 from tasks.wiring import answers_ping, wiring
 
@@ -15,5 +14,5 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.outcome``."""
     w, (found, state, another) = wiring(), measured(event)
-    outcome = rolled_back(w.settings.service, state, w.policy, another)
+    outcome = w.messages.rolled_back(state, w.policy, another)
     return {**to_json(outcome), **found, "superseded": bool(another)}

@@ -8,6 +8,7 @@ import pytest
 
 from quorumshift.cli import preview
 from quorumshift.cli.preview import why_not_copied
+from quorumshift.cli.views import Order, Views
 from quorumshift.config import Deployment
 from quorumshift.domain.releases import VERSION, StackRelease, unnumbered
 from quorumshift.domain.request.request import KEYS, Request
@@ -26,14 +27,14 @@ def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, ref
 
 
 def gathered(monkeypatch):
-    monkeypatch.setattr(preview, "_votes", lambda _: ("", [], []))
+    monkeypatch.setattr(Views, "order", lambda *_: Order())
     w = wiring()
     service = Mock(
         alarms=w.alarms, definitions=w.definitions, images=w.images, deployments=w.deployments
     )
     service.configuration.deployment = Deployment()
     service.executions.newest.return_value = iter(())
-    service.node_by_node = None
+    service.views = Views(service)
     return preview.gather(service, Request("config", image="v2"))
 
 

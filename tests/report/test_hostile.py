@@ -28,7 +28,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.notice import Notification, unreconciled
-from quorumshift.domain.messages.outcome import failed
+from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.messages.slack import as_slack
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.report import pages as history
@@ -280,5 +280,5 @@ def notice() -> Notification:
         "execution": {"id": "arn:e:one"},
         "failure": {"Error": "InvalidRequest", "Cause": cause},
     }
-    outcome = failed("app", DeployState.read(state), f"as before{HOSTILE}", True)
+    outcome = Messages("app").failed(DeployState.read(state), f"as before{HOSTILE}", True)
     return Notification(outcome.subject, outcome.message)

@@ -14,6 +14,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.cli import service as cluster
 from quorumshift.cli.commands import status
+from quorumshift.cli.views import Views
 from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS, GRACE_SECONDS
@@ -235,6 +236,7 @@ def test_status_shows_the_gaps(world, monkeypatch):
         )
 
     monkeypatch.setattr(cluster.Cluster, "__init__", made)
+    monkeypatch.setattr(w, "views", Views(w), raising=False)
     found, _, _ = status.look_at_cluster(w, w.deployments.describe(DEPLOYMENT))
     assert [gap["code"] for gap in found["gaps"]] == [f"no-hooks-{DEPLOYMENT}", "too-few-tasks"]
     rest = dict.fromkeys(("service", "deployment", "execution", "last"))

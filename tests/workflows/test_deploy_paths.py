@@ -10,6 +10,7 @@ import pytest
 
 from quorumshift.cli.commands.undo import _request as rollback_request
 from quorumshift.cli.main import parser
+from quorumshift.cli.views import Views
 from quorumshift.domain.deployment.budgets import MOST_FAILED
 from quorumshift.domain.errors import ClusterUnsettled, SnapshotFailed, Transient
 from quorumshift.function_specs import SPECS
@@ -269,7 +270,7 @@ def test_a_snapshot_that_fails_blocks_a_deployment_but_need_not_block_a_rollback
     def rollback(*more):
         options = parser("rollback").parse_args(["rollback", "--to", "sample:11", *more])
         alarms, settings = SimpleNamespace(describe=list), SimpleNamespace(services=())
-        service = SimpleNamespace(alarms=alarms, settings=settings, node_by_node=None)
+        service = SimpleNamespace(alarms=alarms, settings=settings, views=Views(None))
         return run(rollback_request(options, service, None))
 
     world = run({})

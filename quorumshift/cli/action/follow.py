@@ -27,10 +27,11 @@ from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.recovery.rollback import names_of_handovers
 from quorumshift.domain.text import job_line, markdown, one_line, page
-from quorumshift.report.findings import Document, node_by_node, texts
 from quorumshift.report.github import JobLog, as_markdown
+from quorumshift.report.reading import Document, texts
 from quorumshift.report.record import record, titled
 from quorumshift.report.timeline import Timeline
+from quorumshift.report.views import view_of
 from quorumshift.report.web.page import PageModel, as_html
 
 PATIENCE = 12
@@ -162,7 +163,7 @@ class ExecutionFollower:
         if not folder or not self._execution:
             return
         model = PageModel(Policy())
-        hands_over = deployment and not node_by_node(self._chronicle.document)
+        hands_over = deployment and view_of(self._chronicle.document).handovers_of()
         model.take_all(self._events, self._votes_moved(deployment) if hands_over else ())
         file = Path(folder) / f"{self._asked.name}.html"
         html = as_html(model.whole(self._execution, time.time()))
@@ -191,9 +192,7 @@ class ExecutionFollower:
         known = self._execution is not None
         goes_on = "The deployment goes on" if known else "If the execution was started, it goes on"
         back = f"quorumshift stop {self._asked.name}"
-        if node_by_node(self._chronicle.document):
-            return f"{goes_on}. To stop it and roll it back: {back}"
-        return f"{goes_on}. To stop it, and have traffic and votes go back: {back}"
+        return f"{goes_on}. To stop it and {view_of(self._chronicle.document).stop_does}: {back}"
 
     def _summarise(self, footer: str) -> None:
         page = footer

@@ -49,8 +49,7 @@ def _add_options(command: Any) -> None:
 
 def _decide(service: Service, options: argparse.Namespace, *, approved: bool) -> int:
     command = "approve" if approved else "reject"
-    nodes = service.node_by_node
-    if nodes and (hold := nodes.hold()):
+    if hold := service.views.hold():
         return say(command, f"nothing waits for an approval; {hold.sentence}", ExitCode.REFUSED)
     running = service.deployments.active()
     if running is None or options.deployment not in (None, running):
@@ -72,8 +71,8 @@ def _decide(service: Service, options: argparse.Namespace, *, approved: bool) ->
         "approved": approved,
         "reason": said.reason,
     }
-    ends = "no further node gets it" if nodes else "it is rolled back"
-    then = f"{pause.leads_to(nodes is not None)} next" if approved else ends
+    words = service.messages
+    then = f"{words.after_approval(pause)} next" if approved else words.after_rejection
     text = f"Deployment {running} was {said.reason}; {then}. Follow it with `quorumshift watch`."
     put(options.output, document, lambda: text)
     return ExitCode.OK

@@ -287,11 +287,10 @@ def _previewed(
     """Preview the deployment. Raises ``InvalidRequest``."""
     from quorumshift.cli import preview as requests
     from quorumshift.cli.preview import gather
-    from quorumshift.report.pages import preview_page
 
     checked = requests.checked(request, service.configuration.deployment)
     if (pause := ASKS.get(options.wait_until)) and pause.name not in checked.approval:
-        then = pause.leads_to(bool(service.node_by_node))
+        then = service.messages.after_approval(pause)
         raise InvalidRequest(
             f"--wait-until {options.wait_until}: nobody is asked before {then}; add "
             f"--approval-at {pause.name}"
@@ -306,7 +305,7 @@ def _previewed(
     if goes_back and preview.steps and (minutes := preview.steps[-1].minute):
         offer = f"the traffic takes {minutes} min to go back; --now moves all of it at once"
         preview = replace(preview, notes=(offer, *preview.notes))
-    tell(preview_page(preview))
+    tell(service.views.preview_page(preview))
     return preview
 
 

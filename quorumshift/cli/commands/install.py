@@ -236,9 +236,9 @@ def _uninstall(job: _Installer) -> int:
         return job.end(StackEnding.UNCHANGED, (), f"There is no stack {job.guard} here.")
     changes = job.stacks.resources(guard)
     # Also after the question, which may have taken long.
-    if not (why := _why_needed(job.service)) and (ending := job.declined(changes)):
+    if not (why := job.service.views.why_needed()) and (ending := job.declined(changes)):
         return job.end(ending, changes, "Nothing was changed.")
-    if why := why or _why_needed(job.service):
+    if why := why or job.service.views.why_needed():
         return job.end(StackEnding.REFUSED, (), why)
     kept = job.stacks.delete(guard)
     job.bucket.keep_only(None)
@@ -246,16 +246,3 @@ def _uninstall(job: _Installer) -> int:
     if kept:
         text += f" Kept, until you delete it before you install again: {', '.join(kept)}."
     return job.end(StackEnding.DONE, changes, text)
-
-
-def _why_needed(service: Service) -> str:
-    """Without the locks, ECS would finish an unfinished deployment at once."""
-    from quorumshift.domain.errors import MissingResource
-
-    with contextlib.suppress(MissingResource):  # the services are gone
-        if service.node_by_node and service.node_by_node.is_deploying():
-            return (
-                "Nothing was removed: a deployment is under way or held, and without the locks "
-                "ECS would stop its old voters at once. Let it end, or run `quorumshift stop`."
-            )
-    return ""

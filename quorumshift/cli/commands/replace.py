@@ -15,11 +15,10 @@ from quorumshift.cli.service import Service, add_options, add_wait, explained, p
 from quorumshift.domain.errors import ChangeRefused, InvalidRequest, ObservationFailed
 
 if TYPE_CHECKING:
-    from quorumshift.cli.node_by_node import FleetState
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.observation import ClusterObservation, Node, Replacement
     from quorumshift.domain.cluster.state import ClusterState
-    from quorumshift.ports.deployments import NodeByNode
+    from quorumshift.guard.views.fleet import FleetState
 
 COMMAND = "replace"
 REPLACED = 0
@@ -66,11 +65,10 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.cluster.observation import Replacement
     from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of, task_id
 
-    nodes = service.node_by_node
-    if nodes and (hold := nodes.hold()):
+    if hold := service.views.hold():
         return say(COMMAND, f"nothing was changed: {hold.sentence}", ExitCode.REFUSED)
-    if nodes and service.settings.services:
-        return _redeploy(service, nodes, options)
+    if service.settings.services:
+        return _redeploy(service, options)
     cluster = Cluster(service)
     look = cluster.look(None)
     if look.release and COMMAND in look.release.cannot:
@@ -105,15 +103,15 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         return say(COMMAND, text, ExitCode.INTERRUPTED)
 
 
-def _redeploy(service: Service, nodes: NodeByNode, options: argparse.Namespace) -> int:
+def _redeploy(service: Service, options: argparse.Namespace) -> int:
     """Replace a node that has a service of its own, by a deployment of that service."""
-    from quorumshift.cli.node_by_node import observe_fleet, predict
     from quorumshift.domain.cluster.replacement import task_id
     from quorumshift.domain.messages.execution import ExecutionResult, ending
-    from quorumshift.report.node_plan import summary
+    from quorumshift.guard.views.fleet import observe_fleet, predict
+    from quorumshift.guard.views.plan import summary
     from quorumshift.report.wrapping import folded
 
-    state = observe_fleet(service, nodes)
+    state = observe_fleet(service)
     task = _task_of(state, options)
     its = next((one for one in state.services if task in one.tasks), None)
     if state.busy or its is None:
@@ -317,7 +315,7 @@ def _look(cluster: Cluster) -> ClusterState:
 def _standing(seen: ClusterObservation, cluster: Cluster) -> str:
     """Summarize tasks and members in one line."""
     from quorumshift.domain.data import to_json
-    from quorumshift.report.findings import cluster_line
+    from quorumshift.report.reading import cluster_line
 
     tasks = sum(node.task is not None for node in seen.nodes)
     return f"{tasks} tasks; {cluster_line(to_json(cluster.verdict(seen).evidence))}"

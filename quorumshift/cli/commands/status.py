@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.domain.maintenance.plan import DuePlan
-    from quorumshift.guard.decisions.services import ServiceTasks
     from quorumshift.report.nodes import NodeRow
 
 
@@ -49,12 +48,10 @@ def add_status(command: Any) -> None:
 
 def _status(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.data import to_json
-    from quorumshift.domain.messages.failure import RISK_OF_HOLDS
     from quorumshift.report.answers import answers
     from quorumshift.report.pages import status_page
 
-    fleet = service.node_by_node
-    hold = fleet.hold() if fleet else None
+    hold = service.views.hold()
     deployment = _under_way(service)
     cluster, nodes, busy = look_at_cluster(service, deployment)
     if busy:  # a deployment started after we queried the engine
@@ -71,15 +68,7 @@ def _status(service: Service, options: argparse.Namespace) -> int:
         "due": to_json(_due(service, nodes)),
         **cluster,
     }
-    if fleet:
-        found["hold"] = to_json(hold)
-        holds = [] if service.settings.roll_back_others else [RISK_OF_HOLDS]
-        found["risk"] = " ".join([*(f"{one}." for one in fleet.risks()), *holds])
-    if found["deployment"] and hold:
-        found["deployment"]["waits"] = ""
-    if fleet and nodes:
-        nodes = _with_rules(nodes, found, fleet.services() if hold and not running else ())
-        found["nodes"] = to_json(nodes)
+    found, nodes = service.views.status(found, nodes, hold)
     found |= answers(found)
     put(options.output, found, lambda: status_page(found, nodes, width()))
     return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
@@ -89,22 +78,6 @@ def _healthy_tasks(found: dict[str, Any], nodes: Sequence[NodeRow]) -> set[str] 
     """The tasks of the healthy voters; ``None``: the cluster was not observed."""
     healthy = table(table(found, "cluster"), "evidence").get("healthy") or ()
     return {str(one.task) for one in nodes if one.address in healthy} if found["cluster"] else None
-
-
-def _with_rules(
-    nodes: Sequence[NodeRow], found: dict[str, Any], held: Sequence[ServiceTasks]
-) -> tuple[NodeRow, ...]:
-    """Give each due node the rule that holds it. ``held``: the services of a hold."""
-    from dataclasses import replace
-
-    from quorumshift.domain.rules import Rule
-
-    plan, progress = table(found, "due"), table(table(found, "execution"), "nodeByNode")
-    outdated = {task for one in held for task in one.outdated}
-    rules = {one["address"]: plan.get("rule") for one in plan.get("nodes", ())}
-    rules |= {one.address: Rule.HELD.value for one in nodes if one.task in outdated}
-    rules |= {one["address"]: one["rule"] for one in progress.get("due", ())}
-    return tuple(replace(one, waits_for=rules.get(one.address) or "") for one in nodes)
 
 
 def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
@@ -163,7 +136,6 @@ def look_at_cluster(
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.data import to_json
     from quorumshift.domain.recovery.gaps import find_gaps
-    from quorumshift.report.nodes import count_line, node_rows
 
     try:
         cluster = Cluster(service)
@@ -172,15 +144,12 @@ def look_at_cluster(
         unknown = {"cluster": None, "tasks": "", "nodes": None, "gaps": []}
         return {**unknown, "trouble": str(error)}, (), ""
     seen = look.cluster
-    fleet, deploying = service.node_by_node, bool(deployment or look.busy)
-    nodes = node_rows(seen, cluster.policy, deploying=deploying, node_by_node=fleet is not None)
-    if fleet:
-        from quorumshift.cli.node_by_node import with_services
-
-        nodes = with_services(service, fleet.services(), nodes)
+    nodes, tasks = service.views.nodes(
+        seen, cluster.policy, deploying=bool(deployment or look.busy)
+    )
     found = {
         "cluster": to_json(cluster.verdict(seen)),
-        "tasks": count_line(seen, all_serve=fleet is not None),
+        "tasks": tasks,
         "nodes": to_json(nodes),
         "gaps": to_json(find_gaps(seen, cluster.policy, look.unguarded)),
         "trouble": "",
@@ -227,7 +196,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
         None, lambda _: service.observe.look(None, compare=True).copies
     ).verdict
     document = {**to_json(verdict), "busy": busy}
-    held = bool(busy and service.node_by_node and service.node_by_node.hold())
+    held = bool(busy and service.views.hold())
     put(options.output, document, lambda: verdict_as_text(verdict, busy, held=held))
     return ExitCode.OK if verdict.decision is Decision.PROCEED else ExitCode.REFUSED
 

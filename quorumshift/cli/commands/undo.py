@@ -119,7 +119,7 @@ def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
     except ObservationFailed as error:  # what was done must still be reported
         text = f"{done.text}. It is not known whether another deployment is under way: {error}"
         return replace(done, text=text)
-    if service.node_by_node and (hold := service.node_by_node.hold()):
+    if hold := service.views.hold():
         return replace(done, text=f"{done.text}. But {hold.sentence}")
     text = (
         f"{done.text}. Deployment {other} is under way, and was not stopped: name its execution "
@@ -180,7 +180,7 @@ def _request(
         **_target(options.to, service, known),
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
-        "asServed": True if service.node_by_node else None,  # sidecars and other services too
+        "asServed": service.views.rolls_back_as_served,
     }
     if options.now:
         target["deploymentConfig"] = service.blue_green.all_at_once
@@ -195,7 +195,5 @@ def _target(to: str | None, service: Service, known: Execution | None) -> dict[s
     if known is not None and to in (None, PREVIOUS):
         return {"taskDefinition": known.request.get("taskDefinition")}
     if to in (None, PREVIOUS):
-        nodes = service.node_by_node
-        previous = nodes.previous() if nodes else service.definitions.resolve(PREVIOUS)
-        return {"taskDefinition": previous}
+        return {"taskDefinition": service.views.previous()}
     return {"taskDefinition": to}

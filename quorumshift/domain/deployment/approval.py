@@ -34,7 +34,6 @@ class Pause:
     own key: passing the last hook by mistake would stop blue with all its votes.
     ``answer``: the name of the operator's decision among the hook results.
     ``then``: what follows an approval, in words.
-    ``then_by_node``: the same in a rolling deployment.
     """
 
     name: str
@@ -42,11 +41,6 @@ class Pause:
     asks: str
     answer: str
     then: str
-    then_by_node: str
-
-    def leads_to(self, node_by_node: bool) -> str:
-        """Return what follows an approval."""
-        return self.then_by_node if node_by_node else self.then
 
 
 TRAFFIC = Pause(
@@ -55,7 +49,6 @@ TRAFFIC = Pause(
     "asksForApproval",
     "Approval",
     "users get the new version",
-    "the first node is replaced",
 )
 HANDOVER = Pause(
     BEFORE_HANDOVER,
@@ -63,7 +56,6 @@ HANDOVER = Pause(
     "asksForHandover",
     "HandoverApproval",
     "the votes move to green",
-    "the other nodes are replaced",
 )
 PAUSES = {pause.name: pause for pause in (TRAFFIC, HANDOVER)}
 """The pauses by name, in the order in which they occur."""

@@ -126,14 +126,24 @@ class DeploymentObservation:
     renewed: int = 0
     analysis: Analysis | None = None
     early: int = 0
-    node_by_node: ClassVar[bool] = False
+    new_tasks: ClassVar[str] = "green"
+    """The word for the tasks of the new version."""
+    about_alarms: ClassVar[str] = (
+        " An alarm is named after its target group, which may hold either version."
+    )
 
-
-@dataclass(frozen=True, slots=True)
-class NodeByNodeObservation(DeploymentObservation):
-    """The same for a rolling deployment, whose causes name no colour and no target group."""
-
-    node_by_node: ClassVar[bool] = True
+    def special_ending(self) -> DeploymentAssessment | None:
+        """Return why the deployment has ended, if only this sort of deployment ends that way."""
+        if not self.deployment.replaced_by:
+            return None
+        return DeploymentAssessment(
+            DeploymentDecision.FAILED,
+            REPLACED,
+            f"deployment {self.deployment.replaced_by}, which quorumshift did not start, "
+            f"superseded this one ({where_it_is(self)})",
+            "Find out who started that deployment. Deploy again when `quorumshift status` shows "
+            "that it has ended.",
+        )
 
 
 def interpret(
@@ -210,7 +220,7 @@ def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment
 def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
     if seen.waited < seen.deadline:
         return None
-    where = _where(seen)
+    where = where_it_is(seen)
     if seen.unseen:
         where = f"last seen {where}; after that AWS did not respond: {seen.unseen}"
     return DeploymentAssessment(
@@ -222,22 +232,8 @@ def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
 
 
 def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
-    if seen.deployment.replaced_by and seen.node_by_node:
-        cause = f"a later deployment superseded this one ({_where(seen)})"
-        advice = "Run `quorumshift status` to see how far that one is."
-        return DeploymentAssessment(DeploymentDecision.FAILED, REPLACED, cause, advice)
-    if seen.deployment.replaced_by:
-        return DeploymentAssessment(
-            DeploymentDecision.FAILED,
-            REPLACED,
-            f"deployment {seen.deployment.replaced_by}, which quorumshift did not start, "
-            f"superseded this one ({_where(seen)})",
-            "Find out who started that deployment. Deploy again when `quorumshift status` shows "
-            "that it has ended.",
-        )
-    # ECS shows the rollback of `quorumshift stop` before the log shows who asked for it.
-    if seen.node_by_node and seen.deployment.ended_by is EndedBy.ENGINE and find_stop(seen.checks):
-        return _stopped(seen)
+    if found := seen.special_ending():
+        return found
     failed = [check for check in seen.checks if check.refused]
     if seen.deployment.ended_by is EndedBy.ALARM:
         return replace(_alarm(seen), decision=DeploymentDecision.FAILED)
@@ -247,7 +243,7 @@ def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
         for check in failed:
             if check.name == CONTINUE:
                 return replace(_check_failed(check), decision=DeploymentDecision.FAILED)
-        return _stopped(seen)
+        return stopped_by_request(seen)
     if seen.deployment.ended_by is EndedBy.CHECK and approval_of(seen.checks).is_open:
         return replace(_not_approved(seen), decision=DeploymentDecision.FAILED)
     if seen.failures:
@@ -267,12 +263,13 @@ def _engine_failed(deployment: Deployment) -> DeploymentAssessment:
     return DeploymentAssessment(DeploymentDecision.FAILED, "RolloutFailed", cause, advice)
 
 
-def _stopped(seen: DeploymentObservation) -> DeploymentAssessment:
+def stopped_by_request(seen: DeploymentObservation) -> DeploymentAssessment:
+    """Say who has stopped the deployment, as far as that is known."""
     if request := find_stop(seen.checks):
-        cause = f"the deployment was {request.text(f' ({_where(seen)})')}"
+        cause = f"the deployment was {request.text(f' ({where_it_is(seen)})')}"
         advice = "Deploy again when the reason for the stop is gone."
     else:
-        cause = f"somebody stopped the deployment ({_where(seen)})"
+        cause = f"somebody stopped the deployment ({where_it_is(seen)})"
         advice = "Find out in CloudTrail who stopped it, and ask why before you deploy again."
     return DeploymentAssessment(DeploymentDecision.FAILED, "StoppedByRequest", cause, advice)
 
@@ -291,11 +288,10 @@ def _not_approved(seen: DeploymentObservation) -> DeploymentAssessment:
 def _tasks_do_not_start(seen: DeploymentObservation) -> DeploymentAssessment:
     last = seen.failures[-1]
     code = f", exit code {last.exit_code}" if last.exit_code is not None else ""
-    which = "new" if seen.node_by_node else "green"
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "TasksDoNotStart",
-        f"{len(seen.failures)} {which} tasks stopped; the last one: {last.reason}{code}",
+        f"{len(seen.failures)} {seen.new_tasks} tasks stopped; the last one: {last.reason}{code}",
         "Read the tasks' logs with `quorumshift report`, fix the image, and deploy it again.",
     )
 
@@ -337,13 +333,12 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
 def _alarm(seen: DeploymentObservation) -> DeploymentAssessment:
     firing = [alarm for alarm in seen.alarms if alarm.firing]
     names = "; ".join(f"{alarm.name} ({alarm.reason})" for alarm in firing)
-    naming = " An alarm is named after its target group, which may hold either version."
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "AlarmRang",
         f"an alarm fired: {names or seen.deployment.message}",
         "Compare the alarm's metric for the old and the new version, then fix the image or the "
-        f"threshold.{'' if seen.node_by_node else naming}",
+        f"threshold.{seen.about_alarms}",
     )
 
 
@@ -380,7 +375,7 @@ def _worries(seen: DeploymentObservation) -> Iterator[str]:
         yield HANDOVER.name
 
 
-def _where(seen: DeploymentObservation) -> str:
+def where_it_is(seen: DeploymentObservation) -> str:
     running = [one.name for one in seen.deployment.stages if one.status is StageStatus.RUNNING]
     done = [one.name for one in seen.deployment.stages if one.status is StageStatus.DONE]
     done = done or [check.name for check in seen.checks if check.passed]  # ECS forgets its stages

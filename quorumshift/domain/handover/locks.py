@@ -158,12 +158,12 @@ def unlocked_votes(
     policy: Policy,
     *,
     deploying: bool = False,
-    node_by_node: bool = False,
+    why_released: str = "",
 ) -> dict[str, str]:
     """The voters without a lock: address → why, as a clause.
 
     ``deploying``: a deployment is in progress, which needs only a quorum of the votes locked.
-    ``node_by_node``: it is a rolling one, which locks all but the vote that it replaces.
+    ``why_released``: the reason for a healthy vote, if the deployment locks as many as it can.
     """
     complaints = health_of(observation, policy).complaints
     found = {}
@@ -176,10 +176,8 @@ def unlocked_votes(
             found[node.address] = "the task has stopped"
         elif complaint := complaints.get(node.address):
             found[node.address] = f"only healthy votes are locked, and {node.address} {complaint}"
-        elif deploying and node_by_node and len(locked(observation)) < observation.desired:
-            found[node.address] = (
-                "its task was released to be replaced, or has only just got its vote"
-            )
+        elif deploying and why_released and len(locked(observation)) < observation.desired:
+            found[node.address] = why_released
         else:
             found[node.address] = _why_no_lock(observation, policy, deploying)
     return found

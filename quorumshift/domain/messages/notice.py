@@ -6,7 +6,7 @@ commands, and a link to the console.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
@@ -21,7 +21,7 @@ from quorumshift.domain.execution_state import (
 )
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, command
-from quorumshift.domain.text import and_list, one_line, page, pass_or_fail
+from quorumshift.domain.text import one_line, page, pass_or_fail
 
 _LONGEST_SUBJECT = 99
 """Amazon SNS accepts "UTF-8 text with no line breaks or control characters, and less than 100
@@ -33,7 +33,7 @@ DO_NOT = (
     "Do not stop or restart a task, do not deploy, do not scale in, and do not remove members by "
     "hand. The data may only exist in the tasks that are left."
 )
-_WATCH = Command("quorumshift watch", "follow the deployment")
+WATCH = Command("quorumshift watch", "follow the deployment")
 _RECOVER = Command("quorumshift recover", "shows the recovery plan, and asks twice before it acts")
 
 
@@ -54,17 +54,19 @@ def compose(
     error: str = "",
     *,
     link: str = "",
+    without: Collection[str] = (),
 ) -> Notification:
     """Lay out a notification.
 
     ``happened``, ``error``: a few words and the error name, for the subject. ``text``: what
     happened, in sentences. ``link``: a page of the console; by default the execution's.
+    ``without``: the facts to leave out.
     """
     link = link or execution_page(state.execution.id)
     subject = f"{service}: {happened}" + (f" ({error})" if error else "")
     parts = [
         [subject],
-        _facts(state),
+        _facts(state, without),
         [text],
         _evidence(state),
         ["Commands:", *(f"  {each.line:<40}  {each.does}" for each in commands)],
@@ -91,44 +93,6 @@ def _width(text: str) -> int:
     return len(text.encode("utf-16-le")) // 2
 
 
-def started(service: str, state: DeployState) -> Notification:
-    """Report that a deployment was created. Nothing has changed for the users yet."""
-    old, new = revision_names(state)
-    commands = (
-        for_execution(state, "watch", "follow it"),
-        for_execution(state, "stop", "stop it and roll it back"),
-    )
-    if state.node_by_node:
-        offered = commands[:1] if state.deployment.restores else commands
-        return compose(service, "started", state, _started_node_by_node(state), offered)
-    limit = "the last old voter has left" if state.irreversible else "the old tasks stop"
-    text = (
-        f"Deployment {state.deployment.id} has started: {new} will replace {old}. The traffic "
-        f"moves first, then the votes. If anything fails before {limit}, it is rolled back."
-    )
-    text += " After that it cannot be undone." if state.irreversible else ""
-    return compose(service, "started", state, text, commands)
-
-
-def _started_node_by_node(state: DeployState) -> str:
-    deployment, request = state.deployment, state.known_request
-    how = "follows what ECS is deploying" if request and request.follow else "has started"
-    if deployment.restores:
-        how = "brings back the revisions from before an unfinished deployment"
-    where = f" in {and_list(deployment.services)}" if deployment.services else ""
-    bakes = f" The first one must vote for {deployment.bake_seconds} s before the next begins."
-    then = "held, with all votes locked" if deployment.held_if_bad else "rolled back"
-    text = (
-        f"Deployment {deployment.id} {how}{where}. One node at a time is replaced, when the "
-        f"cluster can spare it.{bakes * bool(deployment.bake_seconds)} If that fails, the "
-        f"deployment is {then}."
-    )
-    final = " Once the last old voter has left, it cannot be undone."
-    if deployment.converts:
-        return f"{text} It goes one way: once a new node has started, it is held instead."
-    return text + final * state.irreversible
-
-
 def approval_wanted(
     service: str, deployment: str, found: str, test_url: str, link: str
 ) -> Notification:
@@ -153,35 +117,23 @@ def handover_approval_wanted(
     return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text, link)
 
 
-def waits_between_nodes(
-    service: str, deployment: str, title: str, text: str, pause: Pause | None = None
-) -> Notification:
-    """Report why a rolling deployment waits. ``pause``: the approval that it waits for."""
-    text = f"Deployment {deployment}: {text}"
-    if pause:
-        return _asks(service, deployment, pause, title, text, "", node_by_node=True)
-    return compose(service, title, _about(deployment), text, (_WATCH, STATUS))
-
-
-def _asks(
-    service: str,
-    deployment: str,
-    pause: Pause,
-    title: str,
-    text: str,
-    link: str,
-    *,
-    node_by_node: bool = False,
-) -> Notification:
-    """Ask for an approval. The commands name the pause, so a late answer misses the next one."""
+def answers_to(deployment: str, pause: Pause, approved: str, rejected: str) -> tuple[Command, ...]:
+    """The commands that answer a request for an approval, with what each leads to. They name the
+    pause, so a late answer misses the next one."""
     at = f"--at {pause.name}"
     # An id of ECS may begin with a hyphen, and would be taken for an option.
     which = f"{at} -- {deployment}" if deployment.startswith("-") else f"{deployment} {at}"
-    commands = (
-        Command(f"quorumshift approve {which}", pause.leads_to(node_by_node)),
-        Command(f"quorumshift reject {which}", "end it" if node_by_node else "roll it back"),
-        _WATCH,
+    return (
+        Command(f"quorumshift approve {which}", approved),
+        Command(f"quorumshift reject {which}", rejected),
+        WATCH,
     )
+
+
+def _asks(
+    service: str, deployment: str, pause: Pause, title: str, text: str, link: str
+) -> Notification:
+    commands = answers_to(deployment, pause, pause.then, "roll it back")
     return compose(service, title, _about(deployment), text, commands, link=link)
 
 
@@ -193,7 +145,7 @@ def resumed(service: str, deployment: str, handover: str) -> Notification:
         f"deployment {deployment}: the votes then return to the old tasks. If you stop this "
         "execution again, it stays stopped and the deployment is rolled back."
     )
-    commands = (_WATCH, Command("quorumshift stop", "stop the deployment and roll it back"))
+    commands = (WATCH, Command("quorumshift stop", "stop the deployment and roll it back"))
     return compose(service, "handover resumed", _about(deployment, handover), text, commands)
 
 
@@ -338,9 +290,8 @@ def _about(deployment: str = "", execution: str = "") -> DeployState:
     return DeployState(deployment=DeploymentRef(deployment), execution=ExecutionRef(execution))
 
 
-def _facts(state: DeployState) -> list[str]:
+def _facts(state: DeployState, without: Collection[str]) -> list[str]:
     request = state.known_request
-    shifts = state.deployment.id and not state.node_by_node
     rows = {
         "asked for": request and request.what(),
         "description": request and request.description,
@@ -349,14 +300,15 @@ def _facts(state: DeployState) -> list[str]:
         "from": _name(state.revision.old),
         "to": _name(state.revision.new),
         "image": state.revision.image,
-        "traffic": request and shifts and request.deployment_config,
+        "traffic": request and state.deployment.id and request.deployment_config,
         "build": state.build.log,
         "snapshot": state.saved and state.saved.location,
         "deployment": state.deployment.id,
         "rollback": state.rollback.undo,
         "execution": state.execution.id,
     }
-    return [f"{name + ':':<13}{one_line(value)}" for name, value in rows.items() if value]
+    shown = {name: value for name, value in rows.items() if value and name not in without}
+    return [f"{name + ':':<13}{one_line(value)}" for name, value in shown.items()]
 
 
 def _evidence(state: DeployState) -> list[str]:
@@ -364,8 +316,6 @@ def _evidence(state: DeployState) -> list[str]:
     rows = [("Raft cluster", verified.decision == "proceed", why) for why in verified.reasons[:1]]
     if verified.copies and verified.decision == "proceed":
         rows.append(("Copies of the data", True, verified.reasons[-1]))
-    if state.node_by_node and state.observation.checks is not None:
-        rows = []  # nodes have stopped since, so it may no longer be true
     rows += [(check.name, check.passed, check.reason) for check in state.checks]
     lines = [f"  {name:<22}{pass_or_fail(ok):<6}{one_line(why)}" for name, ok, why in rows]
     return ["Evidence:", *lines] if lines else []

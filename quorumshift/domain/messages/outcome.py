@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from typing import ClassVar
 
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.approval import Pause
 from quorumshift.domain.deployment.poll import (
     AWS_UNAVAILABLE,
     REPLACED,
     DeploymentDecision,
     DeploymentObservation,
-    NodeByNodeObservation,
     assess_deployment,
 )
 from quorumshift.domain.errors import without_retry_hint
@@ -62,7 +63,7 @@ _WITHOUT_SNAPSHOT = (
     "To roll back without a snapshot, repeat the rollback with --no-snapshot (skipSnapshot in a "
     "request)."
 )
-_TIMELINE = "the timeline of this execution"
+TIMELINE = "the timeline of this execution"
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,143 +92,176 @@ def may_still_be_created(state: DeployState) -> bool:
     return bool(creating and state.failure and state.failure.name.startswith(_NO_RESPONSE))
 
 
-def deployed(service: str, state: DeployState, another: str = "") -> Outcome:
-    """Report a success. ``another``: the id of a deployment that has started since, or empty."""
-    old, new = revision_names(state)
-    text = _result(state, new)
-    if another:
-        text = f"{new} was deployed. {_superseded(state, another)}"
-    if state.stop is not None:
-        why = state.error.message if state.error else state.observation.meaning.cause
-        why = why.rstrip(". ") or "the cause is unknown"
-        text += f" It should have been stopped ({why}), but had already succeeded."
-    undo = Command("quorumshift rollback", f"roll back to {old}")
-    if state.irreversible:
-        text += f" It cannot be rolled back: {old} may be unable to read the data."
-        undo = STATUS
-    if state.node_by_node and (state.deployment.restores or old == new):
-        undo = STATUS
-    commands = (for_execution(state, "watch", _TIMELINE), undo)
-    title = "restored" if state.deployment.restores else "deployed"
-    notification = compose(service, title, state, text, commands)
-    return Outcome("", "", notification.subject, notification.message)
+@dataclass(frozen=True)
+class Messages:
+    """What an execution of ``service`` reports, in the words of blue/green. An engine may supply
+    a subclass."""
 
+    service: str
+    poll_class: ClassVar[type[DeploymentObservation]] = DeploymentObservation
+    how_to_check: ClassVar[str] = CHECK_BY_HAND
+    after_rejection: ClassVar[str] = "it is rolled back"
 
-def rolling_back(service: str, state: DeployState, policy: Policy) -> Notification:
-    """Report that the rollback begins, or why there is none. The advice comes with the outcome."""
-    failure, deployment = _why_stopped(state, policy), state.deployment.id
-    if state.node_by_node and failure.code == REPLACED:
-        title, now = "superseded", "Nothing is rolled back, and the votes stay locked"
-    elif state.node_by_node:
-        title = "rolling back"
-        now = (
-            f"Deployment {deployment} is being rolled back: the revision from before returns, one "
-            "node at a time"
+    @staticmethod
+    def after_approval(pause: Pause) -> str:
+        """Return what follows an approval, as a clause."""
+        return pause.then
+
+    def started(self, state: DeployState) -> Notification:
+        """Report that a deployment was created. Nothing has changed for the users yet."""
+        old, new = revision_names(state)
+        limit = "the last old voter has left" if state.irreversible else "the old tasks stop"
+        text = (
+            f"Deployment {state.deployment.id} has started: {new} will replace {old}. The traffic "
+            f"moves first, then the votes. If anything fails before {limit}, it is rolled back."
         )
-    elif failure.code == REPLACED:
-        title = "replaced"
-        now = "Nothing is rolled back: that deployment continues, and the votes follow its tasks"
-    elif state.stop and state.stop.unstoppable:
-        title = "cannot be stopped"
-        now = (
-            f"The old tasks are already stopping, so deployment {deployment} continues. To undo it "
-            "afterwards, run `quorumshift rollback`"
+        text += " After that it cannot be undone." if state.irreversible else ""
+        return self._compose("started", state, text, self._while_it_runs(state))
+
+    def deployed(self, state: DeployState, another: str = "") -> Outcome:
+        """Report a success. ``another``: the id of a deployment that has started since."""
+        old, new = revision_names(state)
+        text = self._result(state, new)
+        if another:
+            text = f"{new} was deployed. {self._superseded(state, another)}"
+        if state.stop is not None:
+            why = state.error.message if state.error else state.observation.meaning.cause
+            why = why.rstrip(". ") or "the cause is unknown"
+            text += f" It should have been stopped ({why}), but had already succeeded."
+        undo = Command("quorumshift rollback", f"roll back to {old}")
+        if state.irreversible:
+            text += f" It cannot be rolled back: {old} may be unable to read the data."
+        if state.irreversible or not self.has_something_to_undo(state):
+            undo = STATUS
+        commands = (for_execution(state, "watch", TIMELINE), undo)
+        title = "restored" if state.deployment.restores else "deployed"
+        notification = self._compose(title, state, text, commands)
+        return Outcome("", "", notification.subject, notification.message)
+
+    @staticmethod
+    def has_something_to_undo(state: DeployState) -> bool:
+        """Whether ``rollback`` is worth advising after this deployment has succeeded."""
+        return True
+
+    def rolling_back(self, state: DeployState, policy: Policy) -> Notification:
+        """Report that the rollback begins, or why there is none. Advice comes with the outcome."""
+        failure = self._why_stopped(state, policy)
+        title, now = self._what_follows(state, replaced=failure.code == REPLACED)
+        text = replace(failure, state=now, advice="").text()
+        commands = (for_execution(state, "watch", "follow it"), STATUS)
+        return self._compose(title, state, text, commands, failure.code)
+
+    def rolled_back(self, state: DeployState, policy: Policy, another: str = "") -> Outcome:
+        """Report a finished rollback. ``another``: the id of a deployment that has started
+        since."""
+        failure = self._why_stopped(state, policy)
+        title, now = self._what_is_left(state, another, replaced=failure.code == REPLACED)
+        commands = (for_execution(state, "watch", TIMELINE), VERIFY)
+        return self._outcome(title, state, replace(failure, state=now), commands)
+
+    def failed(self, state: DeployState, now: str, touched: bool) -> Outcome:
+        """Report an execution that could not continue. ``now``: the state of the service.
+        ``touched``: whether a deployment had been started."""
+        failure = caught(state.error or CaughtError())
+        cause, advice = self._with_earlier_cause(failure, state), failure.advice
+        if failure.code == "DeploymentActive" and state.room and state.room.decision == "free":
+            advice = _STARTED_LATER
+        if state.saving_snapshot and _may_be_rollback(state):
+            advice = f"{advice} {_WITHOUT_SNAPSHOT}".lstrip()
+        if touched:
+            advice = _REPAIRS.get(failure.code) or f"{self.how_to_check} {advice}".rstrip()
+            stop = for_execution(state, "stop", "stop its deployment if it runs")
+            commands = (STATUS, stop, PLAN)
+        else:
+            now += _preemption(state)
+            commands = (for_execution(state, "watch", TIMELINE), VERIFY)
+        return self._outcome("failed", state, Failure(failure.code, cause, now, advice), commands)
+
+    def _while_it_runs(self, state: DeployState) -> tuple[Command, ...]:
+        return (
+            for_execution(state, "watch", "follow it"),
+            for_execution(state, "stop", "stop it and roll it back"),
         )
-    else:
-        title = "rolling back"
+
+    def _what_follows(self, state: DeployState, *, replaced: bool) -> tuple[str, str]:
+        """The title and the state of the service when a rollback is due."""
+        deployment = state.deployment.id
+        if replaced:
+            return "replaced", (
+                "Nothing is rolled back: that deployment continues, and the votes follow its tasks"
+            )
+        if state.stop and state.stop.unstoppable:
+            return "cannot be stopped", (
+                f"The old tasks are already stopping, so deployment {deployment} continues. To "
+                "undo it afterwards, run `quorumshift rollback`"
+            )
         stopped = state.stop and state.stop.was_running
         how = "is being stopped and" if stopped else "has ended, and is being"
-        now = (
+        return "rolling back", (
             f"Deployment {deployment} {how} rolled back: "
             f"{revision_names(state)[0]} gets back the traffic, and any votes that have moved"
         )
-    text = replace(failure, state=now, advice="").text()
-    commands = (for_execution(state, "watch", "follow it"), STATUS)
-    return compose(service, title, state, text, commands, failure.code)
 
+    def _what_is_left(self, state: DeployState, another: str, *, replaced: bool) -> tuple[str, str]:
+        """The title and the state of the service after a rollback."""
+        title = "replaced" if replaced else "rolled back"
+        if not another:
+            return title, self._result(state, revision_names(state)[0])
+        now = self._superseded(state, another)
+        return title, now if replaced else f"It was rolled back. {now}"
 
-def rolled_back(service: str, state: DeployState, policy: Policy, another: str = "") -> Outcome:
-    """Report a finished rollback. ``another``: the id of a deployment that has started since."""
-    failure = _why_stopped(state, policy)
-    replaced = failure.code == REPLACED
-    now = _result(state, revision_names(state)[0])
-    if another and not (replaced and state.node_by_node):
-        now = _superseded(state, another)
-        now = now if replaced or state.node_by_node else f"It was rolled back. {now}"
-    title = "replaced" if replaced else "rolled back"
-    if another and state.node_by_node:
-        title = "superseded"
-    commands = (for_execution(state, "watch", _TIMELINE), VERIFY)
-    return _outcome(service, title, state, replace(failure, state=now), commands)
+    def _result(self, state: DeployState, expected: str) -> str:
+        """Which revision serves and votes in the end."""
+        return f"{_serving(state, expected)} Its tasks hold all votes."
 
-
-def failed(service: str, state: DeployState, now: str, touched: bool) -> Outcome:
-    """Report an execution that could not continue. ``now``: the state of the service. ``touched``:
-    whether a deployment had been started."""
-    failure = _caught(state.error or CaughtError())
-    cause, advice = _with_earlier_cause(failure, state), failure.advice
-    if failure.code == "DeploymentActive" and state.room and state.room.decision == "free":
-        advice = _STARTED_LATER
-    if state.saving_snapshot and _may_be_rollback(state):
-        advice = f"{advice} {_WITHOUT_SNAPSHOT}".lstrip()
-    if touched:
-        check = (
-            "Check the nodes with `quorumshift status`." if state.node_by_node else CHECK_BY_HAND
+    def _superseded(self, state: DeployState, another: str) -> str:
+        return (
+            f"Traffic, votes, locks and scaling now belong to deployment {another}, so they were "
+            "not checked."
         )
-        advice = _REPAIRS.get(failure.code) or f"{check} {advice}".rstrip()
-        commands = (STATUS, for_execution(state, "stop", "stop its deployment if it runs"), PLAN)
-    else:
-        now += _preemption(state)
-        commands = (for_execution(state, "watch", _TIMELINE), VERIFY)
-    return _outcome(service, "failed", state, Failure(failure.code, cause, now, advice), commands)
+
+    def _with_earlier_cause(self, failure: Failure, state: DeployState) -> str:
+        earlier = state.observation.meaning.cause
+        return f"{failure.cause.rstrip('. ')}. Before that, {earlier}" if earlier else failure.cause
+
+    def _why_stopped(self, state: DeployState, policy: Policy) -> Failure:
+        """Why the deployment is rolled back. Hook results from after the last poll count."""
+        if state.error is not None:
+            return caught(state.error)
+        last = state.optional(self.poll_class, "observation")
+        if last is None:
+            return Failure("Unknown", "the deployment was never polled")
+        found = assess_deployment(replace(last, checks=state.checks or last.checks), policy)
+        if found.decision is not DeploymentDecision.FAILED:
+            found = last.meaning or found
+        return Failure(found.error, found.cause, advice=found.advice)
+
+    def _outcome(
+        self, title: str, state: DeployState, failure: Failure, others: Iterable[Command]
+    ) -> Outcome:
+        failure = replace(failure, command=first_command(failure.code, state.execution.name, state))
+        commands = dict.fromkeys((failure.command, *others))
+        notification = self._compose(title, state, failure.text(), commands, failure.code)
+        return Outcome(
+            failure.code, failure.text(), notification.subject, notification.message, failure
+        )
+
+    def _compose(
+        self,
+        title: str,
+        state: DeployState,
+        text: str,
+        commands: Iterable[Command],
+        error: str = "",
+    ) -> Notification:
+        return compose(self.service, title, state, text, commands, error)
 
 
-def held(service: str, state: DeployState, now: str, ways: str) -> Outcome:
-    """Report a rolling deployment that is left unfinished. ``now``: the state of the services.
-    ``ways``: how the hold ends."""
-    failure = _caught(state.error or CaughtError())
-    advice = f"{failure.advice} {ways[0].upper()}{ways[1:]}".lstrip()
-    failure = Failure(failure.code, _with_earlier_cause(failure, state), now, advice)
-    commands = (STATUS, for_execution(state, "report", "what happened to each node"))
-    return _outcome(service, "held", state, failure, commands)
-
-
-def _with_earlier_cause(failure: Failure, state: DeployState) -> str:
-    earlier = state.observation.meaning.cause
-    if not earlier or (state.node_by_node and earlier in failure.cause):
-        return failure.cause
-    return f"{failure.cause.rstrip('. ')}. Before that, {earlier}"
-
-
-def _outcome(
-    service: str, title: str, state: DeployState, failure: Failure, others: Iterable[Command]
-) -> Outcome:
-    failure = replace(failure, command=first_command(failure.code, state.execution.name, state))
-    commands = dict.fromkeys((failure.command, *others))
-    notification = compose(service, title, state, failure.text(), commands, failure.code)
-    return Outcome(
-        failure.code, failure.text(), notification.subject, notification.message, failure
-    )
-
-
-def _caught(error: CaughtError) -> Failure:
+def caught(error: CaughtError) -> Failure:
+    """Turn an error that a state has raised into a failure with advice."""
     prefixed = (text for prefix, text in _ADVICE.items() if error.name.startswith(prefix))
     advice = _REPAIRS.get(error.name) or next(prefixed, "")
     return Failure(error.name, without_retry_hint(error.message), advice=advice)
-
-
-def _why_stopped(state: DeployState, policy: Policy) -> Failure:
-    """Why the deployment is rolled back. Hook results that arrived after the last poll count."""
-    if state.error is not None:
-        return _caught(state.error)
-    kind = NodeByNodeObservation if state.node_by_node else DeploymentObservation
-    last = state.optional(kind, "observation")
-    if last is None:
-        return Failure("Unknown", "the deployment was never polled")
-    found = assess_deployment(replace(last, checks=state.checks or last.checks), policy)
-    if found.decision is not DeploymentDecision.FAILED:
-        found = last.meaning or found
-    return Failure(found.error, found.cause, advice=found.advice)
 
 
 def _may_be_rollback(state: DeployState) -> bool:
@@ -246,22 +280,6 @@ def _preemption(state: DeployState) -> str:
     if state.room is None and request and request.when_busy == REPLACE:
         return ", except that a running deployment may have been preempted"
     return ""
-
-
-def _result(state: DeployState, expected: str) -> str:
-    """Which revision serves and votes in the end."""
-    if state.node_by_node:
-        return f"{state.outcome.serving or 'The tasks were not listed'}. The votes stay locked."
-    return f"{_serving(state, expected)} Its tasks hold all votes."
-
-
-def _superseded(state: DeployState, another: str) -> str:
-    if state.node_by_node:
-        return f"A later deployment has the nodes now. {_result(state, '')}"
-    return (
-        f"Traffic, votes, locks and scaling now belong to deployment {another}, so they were not "
-        "checked."
-    )
 
 
 def _serving(state: DeployState, expected: str) -> str:

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from quorumshift.guard.fleet import Fleet
     from quorumshift.guard.records import RollingDeployments
     from quorumshift.guard.store import Store
+    from quorumshift.guard.views.messages import GuardMessages
     from quorumshift.ports.deployments import AlarmReader
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.tasks import TaskDiscovery
@@ -28,6 +29,7 @@ time left for that."""
 
 class Rolling(Engine):
     takes_any_tag = True  # a rollback must work for whatever the team's own pipeline deploys
+    views = "quorumshift.guard.views.commands"
     refusals = MappingProxyType(
         {
             "--now": (
@@ -67,6 +69,11 @@ class Rolling(Engine):
             *(settings.container, *settings.other_containers),
             locate=lambda task: instances.address(task, settings.raft_port),
         )
+
+    def messages(self, service: str) -> GuardMessages:
+        from quorumshift.guard.views.messages import GuardMessages
+
+        return GuardMessages(service)
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
         from quorumshift.guard.fleet import NamedMembers

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, ClassVar
 
 from quorumshift.domain.data import from_json, table
+from quorumshift.domain.deployment.marks import find_stop
 from quorumshift.domain.deployment.poll import (
+    REPLACED,
     DeploymentAssessment,
     DeploymentDecision,
-    NodeByNodeObservation,
+    DeploymentObservation,
+    stopped_by_request,
+    where_it_is,
 )
 from quorumshift.domain.deployment.progress import (
     Alarm,
     Deployment,
+    EndedBy,
     HookResult,
     Progress,
 )
@@ -155,6 +160,24 @@ class Memory:
     copies: Compared | None = None
     rolled_back_at: float = 0.0
     """When the rollback last took in further services."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeByNodeObservation(DeploymentObservation):
+    """A poll of a rolling deployment, whose causes name no colour and no target group."""
+
+    new_tasks: ClassVar[str] = "new"
+    about_alarms: ClassVar[str] = ""
+
+    def special_ending(self) -> DeploymentAssessment | None:
+        if self.deployment.replaced_by:
+            cause = f"a later deployment superseded this one ({where_it_is(self)})"
+            advice = "Run `quorumshift status` to see how far that one is."
+            return DeploymentAssessment(DeploymentDecision.FAILED, REPLACED, cause, advice)
+        # ECS shows the rollback of `quorumshift stop` before the table shows who asked for it.
+        if self.deployment.ended_by is EndedBy.ENGINE and find_stop(self.checks):
+            return stopped_by_request(self)
+        return None
 
 
 @dataclass(frozen=True, slots=True)

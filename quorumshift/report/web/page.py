@@ -13,9 +13,10 @@ from quorumshift.domain.data import table
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.text import as_json
-from quorumshift.report.findings import failures, node_by_node, short
+from quorumshift.report.reading import failures, short
 from quorumshift.report.record import facts, failure_of, record, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry
+from quorumshift.report.views import view_of
 from quorumshift.report.web.snapshots import SnapshotSeries
 
 if TYPE_CHECKING:
@@ -108,7 +109,7 @@ class PageModel(Timeline):
         frames, entries = self._snapshots.frames, self.entries
         is_held = table(found, "nodeByNode").get("held")
         shown = {
-            **({"nodeByNode": True} if node_by_node(found) else {}),
+            **view_of(found).page(),
             "title": titled(found),
             "note": _LAST_SEEN if found["ending"] in _NOT_SEEN and not is_held else "",
             "ending": found["ending"],
@@ -158,6 +159,5 @@ def read_page_model(
 
 def add_handovers(model: PageModel, handovers: HandoverHistories) -> None:
     """Add the events of the deployment's handovers since the last call."""
-    deployment = table(model.document, "deployment").get("id")
-    if deployment and not node_by_node(model.document):
-        model.take_handovers(handovers.news(str(deployment)))
+    if deployment := view_of(model.document).handovers_of():
+        model.take_handovers(handovers.news(deployment))

@@ -8,38 +8,34 @@ stays small.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.health import assess, lag_of
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, table, to_json
-from quorumshift.domain.deployment.approval import HOOK_MINUTES, TRAFFIC
+from quorumshift.domain.deployment.approval import TRAFFIC
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import PathRow
 from quorumshift.domain.messages.execution import Event, EventType
-from quorumshift.report.findings import (
+from quorumshift.report.nodes import Nodes
+from quorumshift.report.plan import step_text
+from quorumshift.report.reading import (
     Document,
     alarms,
     approval,
-    node_by_node,
     nodes,
     rollout,
-    sides,
     stages,
-    steps,
     texts,
-    traffic,
     verdict,
     waits_for,
-    waits_for_approval,
 )
-from quorumshift.report.nodes import Nodes
-from quorumshift.report.plan import step_text
-from quorumshift.states import ACT, OBSERVE, PLAN, ROLLING_COMMENTS, STATES, WAITS
+from quorumshift.report.view import View
+from quorumshift.report.views import view_of
+from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
 
 STAGES_SAY = {
     "BeforeInstall": "The Raft cluster is checked, and its votes are locked",
@@ -89,18 +85,18 @@ class SnapshotSeries:
         """The last poll before the hook that may ask for an approval of the traffic. That hook's
         hour is counted from here: rather a poll too early than too late."""
         self._says = ""
-        self._node_by_node = False
+        self._view = View({})
+        """Of the latest event."""
         self._old: set[str] = set()
         self._looked = 0.0
         """When the displayed state of the cluster was observed."""
 
     def take(self, event: Event) -> None:
         """Add one event of ``deploy``."""
-        self._node_by_node |= node_by_node(event.document)
+        self._view = view_of(event.document, type(self._view))
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].quiet:
-                own = ROLLING_COMMENTS.get(event.state) if self._node_by_node else ""
-                self._add(event.at, says=_first_sentence(own or STATES[event.state].comment))
+                self._add(event.at, says=_first_sentence(self._view.comment(event.state)))
         # A wait ends with the poll before it, which the handover may have superseded.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
             self._add(event.at, **self._deployment(event.document), **self._approval(event))
@@ -131,31 +127,12 @@ class SnapshotSeries:
             found["stages"] = [{"name": one["name"], "status": one["status"]} for one in known]
         if rollout(document):  # ECS reports no stages during a rollback
             found["says"] = self._says_of(document, known)
-        if weights := traffic(document):
+        if weights := self._view.traffic():
             found["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}
         if told := alarms(document):
             found["alarms"] = [str(one["name"]) for one in told if one["ringing"]]
         found |= self._cluster_of(document)
-        return found | (self._steps_of(document) if self._node_by_node else {})
-
-    def _steps_of(self, document: Document) -> dict[str, Any]:
-        """The steps of a rolling deployment, and where it turned back."""
-        headings = {colour: word.capitalize() for colour, word in sides(document).items()}
-        if not (done := steps(document)):
-            return {"sides": headings}
-        names = self._names.name_or_address if self._names else str
-        forward = sum(not step["back"] for step in done)
-        why = table(table(document, "observation"), "meaning").get("cause") or ""
-        turned = "poll" in table(document, "rollback")
-        return {
-            "sides": headings,
-            "steps": [
-                {"step": f"{step['kind']} {names(step['address'])}", "why": step["reason"]}
-                for step in done
-            ],
-            "votes": {"done": len(done)},
-            "turns": [{"done": forward, "goal": "blue", "why": why}] * turned,
-        }
+        return found | self._view.frame(self._names)
 
     def _approval(self, event: Event) -> dict[str, Any]:
         """What the operator needs for an answer, while the deployment waits for one."""
@@ -163,14 +140,10 @@ class SnapshotSeries:
         status = {one["name"]: one["status"] for one in stages(document)}
         if self._before_hook is None or status.get(TRAFFIC.stage, "pending") == "pending":
             self._before_hook = event.at
-        if not waits_for_approval(document):
+        if not self._view.waits_for_approval():
             return {"approval": {}} if "approval" in self._shown else {}
-        asked = approval(document)
-        until = asked.until or self._before_hook + HOOK_MINUTES * 60
-        if self._node_by_node:  # it waits until the deployment's deadline
-            began = table(table(document, "observation"), "memory").get("began", event.at)
-            until = began + table(document, "timing").get("deadlineSeconds", 0)
-        return {"approval": {"testUrl": asked.test_url, "until": until}}
+        until = self._view.approval_ends(self._before_hook)
+        return {"approval": {"testUrl": approval(document).test_url, "until": until}}
 
     def _says_of(self, document: Document, known: list[Document]) -> str:
         stop = table(document, "stop")
@@ -180,8 +153,8 @@ class SnapshotSeries:
             return f"Rolling back: {rollback}"
         if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
             return "The deployment is being rolled back"
-        if pause := waits_for_approval(document):
-            who, then = "It" if self._node_by_node else "Green", pause.leads_to(self._node_by_node)
+        if pause := self._view.waits_for_approval():
+            who, then = self._view.who_waits, self._view.messages.after_approval(pause)
             return f"{who} waits for an approval before {then}: approve or reject it"
         running = next((str(one["name"]) for one in known if one["status"] == "running"), "")
         if waits := waits_for(document):
@@ -205,26 +178,16 @@ class SnapshotSeries:
             seen = from_json(ClusterObservation, told)
         except ValueError:  # of another version, or cut off
             return {}
-        if self._node_by_node and "poll" not in table(document, "rollback"):
-            seen = self._with_old_ones_blue(seen, document)
+        if not self._names:
+            self._old = self._view.old_tasks(seen)
+        seen = self._view.coloured(seen, self._old)
         return self._cluster(seen, table(verdict(document), "evidence"))
-
-    def _with_old_ones_blue(
-        self, seen: ClusterObservation, document: Document
-    ) -> ClusterObservation:
-        """A tool updates one service after the other, and until its turn a task is not outdated,
-        so it is green. The locks have kept the first voters, so those have the old version."""
-        record = table(table(table(document, "deployment"), "cache"), "record")
-        if not self._names and len(table(record, "targets")) < len(table(record, "before")):
-            self._old = {one.task for one in seen.voters if one.task and is_locked(one, seen.at)}
-        nodes = (replace(n, colour=Colour.BLUE) if n.task in self._old else n for n in seen.nodes)
-        return replace(seen, nodes=tuple(nodes))
 
     def _cluster(self, seen: ClusterObservation, judged: Document) -> dict[str, Any]:
         """Return the nodes and the cluster's figures; empty if a later observation is already
         shown, because ``deploy`` carries a stale one from state to state. ``judged``: the verdict's
         evidence; if empty, it is computed here."""
-        self._names = Nodes(seen, self._names, by_task=self._node_by_node)
+        self._names = self._view.names(seen, self._names)
         if seen.at < self._looked:
             return {}
         self._looked = seen.at

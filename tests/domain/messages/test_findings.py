@@ -9,8 +9,9 @@ import pytest
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.approval import HANDOVER, answered, asking_for_handover
-from quorumshift.report import findings as read
+from quorumshift.report import reading as read
 from quorumshift.report.findings import Finding, findings
+from quorumshift.report.view import View
 
 Made = dict[str, Any]
 
@@ -359,7 +360,7 @@ def test_a_rollback_is_what_was_seen_last() -> None:
     assert read.traffic(both) == {"blue": 60, "green": 40}
     assert read.nodes(both) == NODES[:1]
     assert read.traffic({"observation": before, "rollback": {}}) == {"blue": 10, "green": 90}
-    assert read.traffic({**both, "rollback": {**back, "decision": "done"}})["blue"] == 100.0
+    assert View({**both, "rollback": {**back, "decision": "done"}}).traffic()["blue"] == 100.0
 
 
 @pytest.mark.parametrize("weights", [{"blue": 10}, {"green": 10}, {"blue": "10", "green": 90}])
@@ -397,10 +398,10 @@ def test_an_approval_is_waited_for_in_its_stage_from_the_question_to_the_answer(
     stages = [{"name": "AfterAllowTraffic", "status": status}]
     checks = (asking_for_handover("", 0), answered(HANDOVER, approved=True, who="ada"))[:said]
     document = {"observation": {"rollout": {"stages": stages}, "checks": to_json(checks)}}
-    assert read.waits_for_approval(document) is (
+    assert View(document).waits_for_approval() is (
         HANDOVER if (said, status) == (1, "running") else None
     )
-    assert read.waits_for_approval({**document, "stop": {}}) is None
+    assert View({**document, "stop": {}}).waits_for_approval() is None
 
 
 def test_making_room_is_told_if_a_deployment_was_in_the_way() -> None:
@@ -411,5 +412,5 @@ def test_making_room_is_told_if_a_deployment_was_in_the_way() -> None:
 
 
 def test_the_pauses_of_a_request_are_told_as_words() -> None:
-    told = read.findings({"request": {"approval": ["before-traffic", "before-handover"]}})
+    told = findings({"request": {"approval": ["before-traffic", "before-handover"]}})
     assert "approval before-traffic, before-handover" in [one.text for one in told]

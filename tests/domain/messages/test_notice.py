@@ -21,14 +21,15 @@ from quorumshift.domain.messages.notice import (
     compose,
     quorum_lost,
     resumed,
-    started,
     still_waiting,
     subject_line,
     voter_lines,
 )
-from quorumshift.domain.messages.outcome import Outcome, deployed, failed, rolled_back, rolling_back
+from quorumshift.domain.messages.outcome import (
+    Outcome,
+)
 from tests.domain.cluster.test_state import lost, without_quorum
-from tests.domain.messages.test_outcome import ARN, SAID_NO, observed, state
+from tests.domain.messages.test_outcome import ARN, SAID_NO, SAYS, observed, state
 
 EXECUTION = "arn:aws:states:eu-west-1:123456789012:execution:sample-deploy:one"
 CAUGHT = {"Error": "ClusterUnsafe", "Cause": json.dumps({"errorMessage": "1 of 3 is down"})}
@@ -41,12 +42,12 @@ def told(**more: Any) -> DeployState:
 
 UNDONE = told(observation=observed((SAID_NO,)), stop={"wasRunning": False})
 MESSAGES: dict[str, Callable[[], Notification | Outcome]] = {
-    "started": lambda: started("sample", told()),
-    "rolling back": lambda: rolling_back("sample", UNDONE, Policy()),
-    "rolled back": lambda: rolled_back("sample", UNDONE, Policy()),
-    "deployed": lambda: deployed("sample", told()),
-    "failed": lambda: failed("sample", told(failure=CAUGHT), "It stands so", touched=True),
-    "refused": lambda: failed("sample", told(failure=CAUGHT), "Nothing was touched", touched=False),
+    "started": lambda: SAYS.started(told()),
+    "rolling back": lambda: SAYS.rolling_back(UNDONE, Policy()),
+    "rolled back": lambda: SAYS.rolled_back(UNDONE, Policy()),
+    "deployed": lambda: SAYS.deployed(told()),
+    "failed": lambda: SAYS.failed(told(failure=CAUGHT), "It stands so", touched=True),
+    "refused": lambda: SAYS.failed(told(failure=CAUGHT), "Nothing was touched", touched=False),
     "resumed": lambda: resumed("sample", "d-1", EXECUTION),
 }
 
@@ -102,8 +103,8 @@ def test_its_commands_can_be_typed(which: str) -> None:
     ("running", "says"), [(True, "d-1 is being stopped"), (False, "d-1 has ended, and")]
 )
 def test_a_rollback_that_begins_says_why_and_who_ended_it(running: bool, says: str) -> None:
-    said = rolling_back(
-        "sample", DeployState.read({**UNDONE.data, "stop": {"wasRunning": running}}), Policy()
+    said = SAYS.rolling_back(
+        DeployState.read({**UNDONE.data, "stop": {"wasRunning": running}}), Policy()
     )
     assert said.subject == "sample: rolling back (CheckFailed)"
     assert says in said.message
@@ -114,15 +115,13 @@ def test_a_rollback_that_begins_says_why_and_who_ended_it(running: bool, says: s
 def test_names_are_quoted_for_the_shell() -> None:
     odd = state(execution={"id": EXECUTION.replace(":one", ":it's me")})
     (line,) = [
-        line for line in started("sample", odd).message.splitlines() if "quorumshift watch" in line
+        line for line in SAYS.started(odd).message.splitlines() if "quorumshift watch" in line
     ]
     assert shlex.split(line.partition("  follow")[0])[2] == "it's me"
 
 
 def test_a_message_needs_little_data() -> None:
-    bare = failed(
-        "sample", DeployState.read({"failure": CAUGHT}), "Nothing was touched", touched=False
-    )
+    bare = SAYS.failed(DeployState.read({"failure": CAUGHT}), "Nothing was touched", touched=False)
     assert bare.message.splitlines()[:3] == [
         "sample: failed (ClusterUnsafe)",
         "",
@@ -181,7 +180,7 @@ def test_no_traffic_is_named_before_there_is_a_deployment() -> None:
 
 
 def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
-    text = started("sample", told(revision=None)).message.split("\n\n")[2]
+    text = SAYS.started(told(revision=None)).message.split("\n\n")[2]
     assert text.startswith(
         "Deployment d-1 has started: the new revision will replace the old revision."
     )

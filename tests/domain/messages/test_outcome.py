@@ -18,15 +18,12 @@ from quorumshift.domain.deployment.poll import (
 )
 from quorumshift.domain.deployment.progress import Deployment, EndedBy, HookResult, Progress
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.notice import started
 from quorumshift.domain.messages.outcome import (
-    deployed,
-    failed,
+    Messages,
     may_still_be_created,
-    rolled_back,
-    rolling_back,
 )
 
+SAYS = Messages("sample")
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:"
 SAID_NO = HookResult("AfterInstall", False, "RuntimeError: boom")
 
@@ -62,7 +59,7 @@ def observed(checks: tuple[HookResult, ...]) -> dict[str, Any]:
 
 def test_a_success_has_neither_error_nor_cause() -> None:
     serving = {"serving": "sample:12 serves all traffic: 3 healthy targets", "checks": []}
-    outcome = deployed("sample", state(outcome=serving))
+    outcome = SAYS.deployed(state(outcome=serving))
     assert (outcome.error, outcome.cause) == ("", "")
     assert outcome.subject == "sample: deployed"
     for part in ("sample:12 serves all traffic", "new menu", "run 7", "sample:11", "d-1"):
@@ -73,29 +70,29 @@ def test_a_replaced_deployment_is_not_called_rolled_back() -> None:
     rollout = Deployment("d-1", Progress.STOPPED, replaced_by="d-9")
     fresh = DeploymentObservation(1.0, 15, 3600, rollout)
     seen = state(observation=dict(to_json(interpret(fresh, None, Policy()))))
-    outcome = rolled_back("sample", seen, Policy(), "d-9")
+    outcome = SAYS.rolled_back(seen, Policy(), "d-9")
     assert (outcome.error, outcome.subject) == (
         "ReplacedByAnother",
         "sample: replaced (ReplacedByAnother)",
     )
     assert "now belong to deployment d-9" in outcome.cause
     assert "was rolled back" not in outcome.cause
-    before = rolling_back("sample", seen, Policy())
+    before = SAYS.rolling_back(seen, Policy())
     assert before.subject == "sample: replaced (ReplacedByAnother)"
     assert "gets back the traffic" not in before.message
 
 
 def test_evidence_that_came_late_still_explains_the_rollback() -> None:
     late = state(observation=observed(()))
-    assert rolled_back("sample", late, Policy()).error == "RolloutFailed"
-    outcome = rolled_back(
-        "sample", read({**late.data, "outcome": {"checks": to_json([SAID_NO])}}), Policy()
+    assert SAYS.rolled_back(late, Policy()).error == "RolloutFailed"
+    outcome = SAYS.rolled_back(
+        read({**late.data, "outcome": {"checks": to_json([SAID_NO])}}), Policy()
     )
     assert "AfterInstall failed: RuntimeError: boom" in outcome.cause
 
 
 def test_without_a_measurement_no_message_says_which_revision_serves() -> None:
-    outcome = rolled_back("sample", state(observation=observed((SAID_NO,))), Policy())
+    outcome = SAYS.rolled_back(state(observation=observed((SAID_NO,))), Policy())
     assert "The traffic should go to sample:11, which was not measured" in outcome.cause
 
 
@@ -143,20 +140,20 @@ def test_a_deployment_may_still_come_when_nobody_answered_its_creation(
 def test_a_success_after_a_stop_says_why_it_was_stopped() -> None:
     seen = observed(())
     cause = seen["meaning"]["cause"].rstrip(". ")
-    outcome = deployed("sample", state(stop={}, observation=seen))
+    outcome = SAYS.deployed(state(stop={}, observation=seen))
     assert f"It should have been stopped ({cause}), but had already succeeded" in outcome.message
     caught = {"Error": "X", "Cause": json.dumps({"errorMessage": "no service."})}
-    outcome = deployed("sample", state(stop={}, observation=seen, failure=caught))
+    outcome = SAYS.deployed(state(stop={}, observation=seen, failure=caught))
     assert "It should have been stopped (no service), but" in outcome.message
-    assert "(the cause is unknown)" in deployed("sample", state(stop={})).message
-    assert "have been stopped" not in deployed("sample", state(observation=seen)).message
+    assert "(the cause is unknown)" in SAYS.deployed(state(stop={})).message
+    assert "have been stopped" not in SAYS.deployed(state(observation=seen)).message
 
 
 def test_nothing_is_claimed_about_what_belongs_to_another_deployment() -> None:
     serving = {"serving": "sample:12 serves all traffic: 3 healthy targets"}
-    good = deployed("sample", state(outcome=serving), "d-9")
+    good = SAYS.deployed(state(outcome=serving), "d-9")
     assert "sample:12 was deployed. Traffic, votes" in good.message
-    bad = rolled_back("sample", state(observation=observed((SAID_NO,))), Policy(), "d-9")
+    bad = SAYS.rolled_back(state(observation=observed((SAID_NO,))), Policy(), "d-9")
     assert "It was rolled back. Traffic, votes" in bad.cause
     for outcome in (good, bad):
         assert "serves all traffic" not in outcome.message
@@ -166,34 +163,34 @@ def test_nothing_is_claimed_about_what_belongs_to_another_deployment() -> None:
 def test_a_failure_tells_what_was_seen_before_it_and_what_can_be_done() -> None:
     caught = {"Error": "ClusterUnsafe", "Cause": json.dumps({"errorMessage": "b2 is down."})}
     seen = observed((SAID_NO,))
-    outcome = failed("sample", state(failure=caught, observation=seen), "It stands", touched=True)
+    outcome = SAYS.failed(state(failure=caught, observation=seen), "It stands", touched=True)
     assert "b2 is down. Before that, AfterInstall failed" in outcome.cause
     for words in ("quorumshift status", "quorumshift stop", "quorumshift plan"):
         assert words in outcome.message
-    untouched = failed("sample", state(failure=caught), "Nothing was touched", touched=False)
+    untouched = SAYS.failed(state(failure=caught), "Nothing was touched", touched=False)
     assert "quorumshift verify" in untouched.message
     assert "quorumshift plan" not in untouched.message
     assert "Before that" not in untouched.cause
 
 
 def test_a_rollback_without_any_look_says_so() -> None:
-    outcome = rolled_back("sample", state(), Policy())
+    outcome = SAYS.rolled_back(state(), Policy())
     assert outcome.error == "Unknown"
     assert "never polled" in outcome.cause
 
 
 def test_a_cause_is_no_longer_than_an_execution_can_end_with() -> None:
     caught = {"Error": "X", "Cause": "w" * 9000}
-    assert len(failed("sample", read({"failure": caught}), "", touched=False).cause) <= 4000
+    assert len(SAYS.failed(read({"failure": caught}), "", touched=False).cause) <= 4000
 
 
 def test_after_a_deployment_that_cannot_be_undone_nobody_is_told_to_go_back() -> None:
     one_way = state(request={**REQUEST, "irreversible": True})
-    said = deployed("sample", one_way).message
+    said = SAYS.deployed(one_way).message
     assert "It cannot be rolled back: sample:11 may be unable to read the data." in said
     assert "quorumshift rollback" not in said
-    assert "After that it cannot be undone." in started("sample", one_way).message
-    assert "quorumshift rollback" in deployed("sample", state()).message
+    assert "After that it cannot be undone." in SAYS.started(one_way).message
+    assert "quorumshift rollback" in SAYS.deployed(state()).message
 
 
 def test_no_deployment_can_come_before_its_snapshot_is_saved() -> None:
@@ -219,25 +216,25 @@ def test_the_way_past_a_snapshot_is_named_only_where_it_can_be_meant(
     saving = state(
         failure={"Error": "SnapshotFailed"}, verification={}, snapshot=True, request=request
     )
-    said = failed("sample", saving, "Nothing was touched", touched=False).message
+    said = SAYS.failed(saving, "Nothing was touched", touched=False).message
     assert ("--no-snapshot" in said) is hints
     for other in (replace(saving, verification=None), read({**saving.data, "saved": {}})):
-        assert "--no-snapshot" not in failed("sample", other, "As it was", touched=False).message
+        assert "--no-snapshot" not in SAYS.failed(other, "As it was", touched=False).message
 
 
 @pytest.mark.parametrize("replaced_by", [None, "d-9"])
 def test_advice_waits_for_the_end_of_the_rollback(replaced_by: str | None) -> None:
     rollout = Deployment("d-1", Progress.STOPPED, replaced_by=replaced_by)
     seen = state(observation=to_json(DeploymentObservation(1.0, 15, 3600, rollout)))
-    assert "Next:" not in rolling_back("sample", seen, Policy()).message
-    assert "Next:" in rolled_back("sample", seen, Policy()).message
+    assert "Next:" not in SAYS.rolling_back(seen, Policy()).message
+    assert "Next:" in SAYS.rolled_back(seen, Policy()).message
 
 
 def test_what_made_a_poll_stop_the_rollout_stays_the_reason() -> None:
     late = DeploymentObservation(1.0, 3600, 3600, Deployment("d-1", Progress.RUNNING))
     rang = replace(late, meaning=DeploymentAssessment(DeploymentDecision.DANGER, "AlarmRang"))
     for seen, error in ((late, "DeadlinePassed"), (rang, "AlarmRang")):
-        assert rolled_back("sample", state(observation=to_json(seen)), Policy()).error == error
+        assert SAYS.rolled_back(state(observation=to_json(seen)), Policy()).error == error
 
 
 @pytest.mark.parametrize(
@@ -252,7 +249,7 @@ def test_what_made_a_poll_stop_the_rollout_stays_the_reason() -> None:
 )
 def test_an_error_without_advice_of_its_own_gets_some(error: str, room: str, advice: str) -> None:
     known = {"failure": {"Error": error}, "room": {"decision": room}}
-    said = failed("sample", read(known), "", touched=False).failure.advice
+    said = SAYS.failed(read(known), "", touched=False).failure.advice
     assert said.startswith(advice) if advice else not said
 
 
@@ -272,14 +269,11 @@ def test_who_deployed_nothing_is_told_what_was_stopped_for_it(
 ) -> None:
     replacing = state(**known, request={**REQUEST, "whenBusy": "replace"})
     for touched, more in ((False, but), (True, "")):
-        assert (
-            failed("sample", replacing, "Blue serves", touched).failure.state
-            == f"Blue serves{more}"
-        )
+        assert SAYS.failed(replacing, "Blue serves", touched).failure.state == f"Blue serves{more}"
 
 
 @pytest.mark.parametrize("junk", [None, 7, "text", [], {"id": 7, "checks": [7], "Error": []}])
 def test_a_failure_is_reported_whatever_another_release_stored(junk: Any) -> None:
     data = dict.fromkeys((*map(key_of, fields(DeployState)), "request", "tomorrow"), junk)
-    outcome = failed("sample", read(data | {"failure": {"Error": "X"}}), "Blue serves", True)
+    outcome = SAYS.failed(read(data | {"failure": {"Error": "X"}}), "Blue serves", True)
     assert outcome.subject == "sample: failed (X)"

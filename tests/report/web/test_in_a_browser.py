@@ -16,7 +16,7 @@ from awsstage.testing.service import until
 from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import TRAFFIC, Pause
-from quorumshift.report.findings import waits_for_approval
+from quorumshift.report.views import view_of
 from quorumshift.report.web.page import as_html
 from quorumshift.report.web.snapshots import STAGES_SAY
 from tests.browser import CHROMIUM, MISSING, chromium
@@ -225,7 +225,7 @@ def test_a_person_approves(page: Page) -> None:
         for event in deploy:
             view.model.take(event)
             view.show(running)
-            if waits_for_approval(view.model.document):
+            if view_of(view.model.document).waits_for_approval():
                 break
         which.append(str(view.model.document["deployment"]["id"]))
         page.goto(view.url)

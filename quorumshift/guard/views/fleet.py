@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
+from typing import cast
 
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.domain.cluster.observation import ClusterObservation
@@ -11,11 +12,11 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.lock_record import MOST_MINUTES
 from quorumshift.guard.decisions.services import ServiceTasks
+from quorumshift.guard.views.plan import outdating, preview_nodes
 from quorumshift.ports.deployments import NodeByNode
-from quorumshift.report.findings import short
 from quorumshift.report.forecast import PlanPreview
-from quorumshift.report.node_plan import outdating, preview_nodes
 from quorumshift.report.nodes import NodeRow, stable_names
+from quorumshift.report.reading import short
 
 _TRIES = 3
 
@@ -31,11 +32,16 @@ class FleetState:
     """For how long the deployed functions lock; ``None``: they do not say."""
 
 
-def observe_fleet(service: Service, nodes: NodeByNode) -> FleetState:
+def reader_of(service: Service) -> NodeByNode:
+    """Return what reads the guard's state. The service's engine must be the guard's."""
+    return cast("NodeByNode", service.node_by_node)
+
+
+def observe_fleet(service: Service) -> FleetState:
     """A function observes the nodes, and this machine lists the tasks. Both are repeated until
     they agree. Raises ``ObservationFailed``."""
     for _ in range(_TRIES):
-        look, services = Cluster(service).look(None), nodes.services()
+        look, services = Cluster(service).look(None), reader_of(service).services()
         tasks = {node.task for node in look.cluster.nodes if node.task}
         if tasks == {task for one in services for task in one.tasks}:
             return FleetState(look.cluster, services, look.busy, look.lock_minutes)

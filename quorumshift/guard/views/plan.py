@@ -27,7 +27,6 @@ from quorumshift.domain.rules import Gate, Rule
 from quorumshift.domain.text import and_list, one_line
 from quorumshift.guard.decisions.nodes import may_lead_first, next_move
 from quorumshift.guard.decisions.services import ServiceTasks
-from quorumshift.report.findings import Document, last_poll, ruled
 from quorumshift.report.forecast import (
     NodeTurn,
     PlanPreview,
@@ -47,7 +46,10 @@ from quorumshift.report.plan import (
     row_cells,
     step_text,
 )
+from quorumshift.report.reading import Document, last_poll, ruled
 
+RELEASED = "its task was released to be replaced, or has only just got its vote"
+"""Why a healthy vote has no lock during a deployment."""
 _MOVES_A_NODE = 20
 """More than a node needs. It ends a prediction that makes no progress."""
 _STARTS = "ECS starts a new task first."
@@ -433,7 +435,7 @@ def uninstalled_page(found: Document, width: int) -> str:
 
 def rows_of(prospect: PlanPreview) -> tuple[NodeRow, ...]:
     """Return the nodes of a plan, with those that it assumes."""
-    return node_rows(prospect.observation, prospect.policy, deploying=True, node_by_node=True)
+    return node_rows(prospect.observation, prospect.policy, deploying=True, why_released=RELEASED)
 
 
 def _table(path: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:

@@ -1,0 +1,190 @@
+"""What the commands show where the engines differ. This is blue/green's; ``Engine.views`` may name
+a module with a subclass."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.cli.service import Cluster, Service
+from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.request.request import PREVIOUS, Request
+from quorumshift.report.wrapping import width
+
+if TYPE_CHECKING:
+    from quorumshift.domain.cluster.policy import Policy
+    from quorumshift.domain.cluster.state import ClusterState
+    from quorumshift.domain.request.preview import Preview
+    from quorumshift.ports.deployments import Hold
+    from quorumshift.report.forecast import Change, PlanPreview
+    from quorumshift.report.nodes import NodeRow
+    from quorumshift.usecases.revisions import Choice
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """How a deployment would move the votes now. ``busy``: another has just started, so nothing
+    else is known. ``waits``: notes on what it would wait for."""
+
+    summary: str = ""
+    refusals: Sequence[str] = ()
+    waits: Sequence[str] = ()
+    busy: str = ""
+
+
+class Views:
+    """The views of one service."""
+
+    rolls_back_as_served: bool | None = None
+    """``asServed`` in the request of ``rollback``."""
+
+    def __init__(self, service: Service) -> None:
+        self.service = service
+
+    def hold(self) -> Hold | None:
+        """The deployment that is held now."""
+        return None
+
+    def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
+        """The revision (ARN) that serves, and a sentence on what users reach. ``healthy``: the
+        tasks of the healthy nodes, if they are known."""
+        return self.service.definitions.live(), self.service.traffic_meter.describe()
+
+    def nodes(
+        self, seen: ClusterObservation, policy: Policy, *, deploying: bool
+    ) -> tuple[tuple[NodeRow, ...], str]:
+        """A row for each node, and the line that counts the tasks."""
+        from quorumshift.report.nodes import count_line, node_rows
+
+        return node_rows(seen, policy, deploying=deploying), count_line(seen)
+
+    def status(
+        self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
+    ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
+        """Complete the document of ``status``, and its nodes."""
+        return found, nodes
+
+    def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
+        """The output of ``plan``, and whether a step is safe; ``None``: there is no plan."""
+        from quorumshift.report.plan import as_json, as_text
+
+        found = _prospect(options, self.service)
+        return as_json(found) if options.output == "json" else as_text(found, width()), found.safe
+
+    def previous(self) -> str:
+        """The revision (ARN) that ``rollback`` goes to. Raises ``InvalidRequest``."""
+        return self.service.definitions.resolve(PREVIOUS)
+
+    def repairs(self, request: Request) -> bool:
+        """Whether this deployment needs no healthy cluster, and no quiet alarms."""
+        return False
+
+    def order(self, request: Request) -> Order:
+        """Predict the steps of a deployment that would start now."""
+        from quorumshift.domain.handover.steps import PlanDecision
+        from quorumshift.report.forecast import preview_handover
+        from quorumshift.report.plan import goal_of
+
+        cluster = Cluster(self.service)
+        look = cluster.look(None)
+        if look.busy:
+            return Order(busy=look.busy)
+        seen = look.cluster
+        verdict = cluster.verdict(seen)
+        refusals = [verdict.sentence] if verdict.decision is Decision.ABORT else []
+        waits = [f"waited for: {verdict.sentence}"] if verdict.decision is Decision.WAIT else []
+        prospect = preview_handover(seen, Colour.GREEN, cluster.dialect, cluster.policy)
+        if prospect.plan.decision is PlanDecision.BLOCKED and not refusals:
+            refusals.append(f"the votes cannot be handed over: {prospect.plan.sentence}")
+        summary = f"{goal_of(prospect)}; `quorumshift plan` shows each step"
+        return Order(summary if len(prospect.plan.path) > 1 else "", refusals, waits)
+
+    def preview(
+        self, found: Preview, request: Request, choice: Choice, *, registered: bool
+    ) -> Preview:
+        """Complete the preview of a deployment. ``registered``: it is not of a file."""
+        shifts = self.service.blue_green.traffic_plan(self.service.context)
+        steps = shifts.steps(request.deployment_config)
+        return replace(found, steps=steps, termination_minutes=shifts.termination_minutes())
+
+    def preview_page(self, preview: Preview) -> str:
+        """The preview as text."""
+        from quorumshift.report.pages import preview_page
+
+        return preview_page(preview)
+
+    def why_needed(self) -> str:
+        """Why ``uninstall`` must wait, as sentences; empty: it need not."""
+        return ""
+
+
+VIEWS = Views
+
+
+class BadObservation(Exception):
+    """The given file is not an observation."""
+
+
+def _prospect(options: argparse.Namespace, service: Service) -> PlanPreview:
+    from quorumshift.registry import server_kind
+    from quorumshift.report.forecast import preview_handover
+
+    raft = service.configuration.raft
+    irreversible = service.configuration.deployment.irreversible
+    if options.observation:
+        deployment, look = None, _from_file(options.observation)
+    else:
+        deployment, look = _live(options, service)
+        if deployment:
+            irreversible = service.deployments.describe(deployment).irreversible
+    goal = Colour(options.goal) if options.goal else look.goal
+    found = preview_handover(
+        look.cluster, goal, server_kind(raft.dialect).capabilities(raft.without), raft.policy
+    )
+    is_next = found.imagined and found.safe and not (deployment or look.busy)
+    return replace(
+        found,
+        deployment=deployment,
+        stopped=look.stopped,
+        irreversible=irreversible,
+        bake_minutes=service.configuration.deployment.bake_minutes,
+        busy=look.busy,
+        changes=_changes(found, service) if is_next else (),
+    )
+
+
+def _changes(prospect: PlanPreview, service: Service) -> tuple[Change, ...]:
+    from quorumshift.report.forecast import changes
+
+    described = service.configuration
+    return changes(
+        prospect.plan.path,
+        service.blue_green,
+        builds=bool(described.build_project),
+        saves=bool(described.raft.snapshot_days),
+        asks=bool(described.functions_of_checks),
+    )
+
+
+def _from_file(name: str) -> ClusterState:
+    from quorumshift.domain.cluster.state import parse_cluster_state
+    from quorumshift.files import BadFile, read_json
+
+    try:
+        return parse_cluster_state(read_json(name))
+    except (BadFile, ValueError) as error:
+        where = "standard input" if name == "-" else name
+        what = error.located if isinstance(error, BadFile) else error
+        raise BadObservation(f"{where}: this is not an observation: {what}") from None
+
+
+def _live(options: argparse.Namespace, service: Service) -> tuple[str | None, ClusterState]:
+    function = service.observe
+    deployment = options.deployment or function.under_way()
+    look = function.look(deployment)
+    if look.busy:  # a deployment started after we queried the engine
+        return look.busy, function.look(look.busy)
+    return deployment, look

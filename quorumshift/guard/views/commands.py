@@ -1,0 +1,196 @@
+"""What ``status``, ``plan`` and the preview of a deployment show of a guarded cluster."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.adapters.aws.account import readable_errors
+from quorumshift.adapters.aws.functions import error_code
+from quorumshift.cli.service import Cluster, Service
+from quorumshift.cli.views import Order, Views
+from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.data import table, to_json
+from quorumshift.domain.deployment.approval import PAUSES
+from quorumshift.domain.errors import InvalidRequest, MissingResource, ObservationFailed
+from quorumshift.domain.messages.failure import RISK_OF_HOLDS
+from quorumshift.domain.rules import Rule
+from quorumshift.guard.views import plan
+from quorumshift.guard.views.execution import MARK
+from quorumshift.guard.views.fleet import observe_fleet, predict, reader_of, with_services
+from quorumshift.report.nodes import NodeRow, count_line, node_rows
+from quorumshift.report.pages import preview_page
+from quorumshift.report.plan import as_json
+from quorumshift.report.wrapping import width
+
+if TYPE_CHECKING:
+    from quorumshift.domain.cluster.observation import ClusterObservation
+    from quorumshift.domain.cluster.policy import Policy
+    from quorumshift.domain.request.preview import Preview
+    from quorumshift.domain.request.request import Request
+    from quorumshift.guard.decisions.services import ServiceTasks
+    from quorumshift.ports.deployments import Hold, NodeByNode
+    from quorumshift.usecases.revisions import Choice
+
+
+class GuardViews(Views):
+    rolls_back_as_served = True  # sidecars and other services too
+
+    @property
+    def _reader(self) -> NodeByNode:
+        return reader_of(self.service)
+
+    def hold(self) -> Hold | None:
+        return self._reader.hold()
+
+    def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
+        return self._reader.serving(healthy)
+
+    def nodes(
+        self, seen: ClusterObservation, policy: Policy, *, deploying: bool
+    ) -> tuple[tuple[NodeRow, ...], str]:
+        rows = node_rows(seen, policy, deploying=deploying, why_released=plan.RELEASED)
+        rows = with_services(self.service, self._reader.services(), rows)
+        return rows, count_line(seen, all_serve=True)
+
+    def status(
+        self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
+    ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
+        holds = [] if self.service.settings.roll_back_others else [RISK_OF_HOLDS]
+        risk = " ".join([*(f"{one}." for one in self._reader.risks()), *holds])
+        found = {**found, "hold": to_json(hold), "risk": risk}
+        if found["deployment"] and hold:
+            found["deployment"] = {**found["deployment"], "waits": ""}
+        if nodes:
+            held = self._reader.services() if hold and not found["execution"] else ()
+            nodes = _with_rules(nodes, found, held)
+            found["nodes"] = to_json(nodes)
+        return found, nodes
+
+    def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
+        if options.goal:
+            raise InvalidRequest("--goal: a rolling deployment has one goal; leave the option out")
+        if options.observation:
+            raise InvalidRequest(
+                "--observation: a rolling deployment is planned from its services too, and an "
+                "observation lacks them; leave the option out"
+            )
+        with readable_errors(self.service.names):
+            if options.output == "text" and not _is_installed(self.service):
+                return self._before_installation(), None
+            return self._plan(options)
+
+    def _plan(self, options: argparse.Namespace) -> tuple[str, bool]:
+        service = self.service
+        hold, state = self.hold(), observe_fleet(service)
+        under_way = service.deployments.describe(state.busy) if state.busy else None
+        deployment = under_way and (under_way.undoes or under_way.id)
+        if options.deployment not in (None, deployment):
+            now = f"{deployment} is" if deployment else "none is"
+            raise InvalidRequest(f"--deployment: {options.deployment} is not under way; {now}")
+        deployed = () if under_way else service.settings.ecs_services
+        prospect = replace(
+            predict(service, state, deployed, bakes=not under_way),
+            deployment=deployment,
+            stopped=bool(hold or (under_way and under_way.undoes)),
+            irreversible=(under_way or service.configuration.deployment).irreversible,
+        )
+        if under_way and (last := service.executions.latest()) and last.running:
+            prospect = plan.held_back(prospect, service.executions.place(last.id).document)
+        if options.output == "json":
+            return as_json(prospect), prospect.safe
+        about = "No deployment is under way, so this plan is for the next one."
+        if hold:
+            about = f"Deployment {deployment} is held. This is what `quorumshift resume` would do."
+        elif deployment:
+            how = "being rolled back" if prospect.stopped else "under way"
+            about = f"Deployment {deployment} is {how}."
+        rows = with_services(service, state.services, plan.rows_of(prospect))
+        return plan.as_text(prospect, about, rows, width()), prospect.safe
+
+    def _before_installation(self) -> str:
+        """Only ECS can be asked: no function reaches the nodes yet. So there is no plan, and for a
+        script this stays an error."""
+        keys, reader = self.service.settings, self._reader
+        guarded = plan.guarded_text(keys.node_bake_seconds, rolls_back=bool(keys.roll_back_others))
+        found = {"unguarded": reader.unguarded(), "guarded": guarded, "fixes": reader.risks()}
+        return plan.uninstalled_page(found, width())
+
+    def previous(self) -> str:
+        return self._reader.previous()
+
+    def repairs(self, request: Request) -> bool:
+        return self._reader.repairs(request)
+
+    def order(self, request: Request) -> Order:
+        """A node that is down may be why it goes back."""
+        service = self.service
+        state = observe_fleet(service)
+        if state.busy:
+            return Order(busy=state.busy)
+        verdict = Cluster(service).verdict(state.seen)
+        sick = verdict.decision is not Decision.PROCEED
+        if sick and self.repairs(request) and not state.seen.unsupported:
+            return Order(waits=[f"a node that is not healthy goes first: {verdict.sentence}"])
+        if verdict.decision is Decision.ABORT:
+            return Order(refusals=[verdict.sentence])
+        if verdict.decision is Decision.WAIT:
+            return Order(waits=[f"waited for: {verdict.sentence}"])
+        prospect = predict(service, state, service.settings.ecs_services)
+        if not prospect.safe:
+            return Order(refusals=[f"not all nodes can be replaced: {prospect.plan.sentence}"])
+        return Order(f"{plan.summary(prospect)}; `quorumshift plan` shows each step")
+
+    def preview(
+        self, found: Preview, request: Request, choice: Choice, *, registered: bool
+    ) -> Preview:
+        """A file is judged once it is registered."""
+        unfit = self._reader.refusals(request, choice.base, choice.image) if registered else []
+        others = self._reader.others(request, choice.base, same=found.after == found.before)
+        return replace(found, refusals=(*found.refusals, *unfit), others=others)
+
+    def preview_page(self, preview: Preview) -> str:
+        pauses = (one for one in PAUSES.values() if one.name in preview.approve)
+        asks = map(self.service.messages.after_approval, pauses)
+        course = [
+            ("others", preview.others),
+            ("nodes", preview.handover or "one at a time, the leader last"),
+            *(("approval", f"needed before {then}: `quorumshift approve`") for then in asks),
+        ]
+        return preview_page(preview, course)
+
+    def why_needed(self) -> str:
+        """Without the locks, ECS would finish an unfinished deployment at once."""
+        with contextlib.suppress(MissingResource):  # the services are gone
+            if self._reader.is_deploying():
+                return (
+                    "Nothing was removed: a deployment is under way or held, and without the locks "
+                    "ECS would stop its old voters at once. Let it end, or run `quorumshift stop`."
+                )
+        return ""
+
+
+VIEWS = GuardViews
+
+
+def _is_installed(service: Service) -> bool:
+    try:
+        service.observe_at_once.look(None)
+    except ObservationFailed as failure:
+        return error_code(failure) != "ResourceNotFoundException"
+    return True
+
+
+def _with_rules(
+    nodes: Sequence[NodeRow], found: dict[str, Any], held: Sequence[ServiceTasks]
+) -> tuple[NodeRow, ...]:
+    """Give each due node the rule that holds it. ``held``: the services of a hold."""
+    due, progress = table(found, "due"), table(table(found, "execution"), MARK)
+    outdated = {task for one in held for task in one.outdated}
+    rules = {one["address"]: due.get("rule") for one in due.get("nodes", ())}
+    rules |= {one.address: Rule.HELD.value for one in nodes if one.task in outdated}
+    rules |= {one["address"]: one["rule"] for one in progress.get("due", ())}
+    return tuple(replace(one, waits_for=rules.get(one.address) or "") for one in nodes)

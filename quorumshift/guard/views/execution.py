@@ -1,0 +1,160 @@
+"""What ``watch``, ``history``, ``report`` and the page say of a rolling deployment."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.data import table
+from quorumshift.domain.deployment.approval import Pause
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.handover.locks import is_locked
+from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
+from quorumshift.domain.rules import Phase
+from quorumshift.guard.views.messages import GuardMessages
+from quorumshift.report.nodes import Nodes
+from quorumshift.report.reading import (
+    Document,
+    last_poll,
+    phase,
+    rollout,
+    stages,
+    steps,
+    waits_for,
+)
+from quorumshift.report.view import View
+from quorumshift.states import ROLLING_COMMENTS
+
+MARK = "nodeByNode"
+"""The key that its executions and their records have."""
+
+
+class GuardView(View):
+    messages = GuardMessages
+    check = "check"
+    stages = "nodes"
+    new = "new"
+    without_task = "without a task"
+    who_waits = "It"
+    stop_does = "roll it back"
+
+    def sides(self) -> dict[str, str]:
+        """A rollback also replaces tasks, so it has words of its own."""
+        if table(table(self.document, "rollback"), "cluster"):
+            return {"blue": "restored", "green": "to replace"}
+        return {"blue": "old", "green": "new"}
+
+    def request(self) -> dict[str, Any]:
+        return {key: one for key, one in super().request().items() if key != "deploymentConfig"}
+
+    def traffic(self) -> Document:
+        return {}
+
+    def _is_at(self, pause: Pause) -> bool:
+        return bool(waits_for(self.document))
+
+    def new_task(self, name: str) -> str:
+        return f"{name}, a new task,"
+
+    def expects(self, verdict: Document) -> bool:
+        return True  # it stops voters on purpose
+
+    def undone_by(self, rollback: object) -> object:
+        return None
+
+    def handovers_of(self) -> str:
+        return ""
+
+    def progress(self, execution: Execution, place: Position) -> dict[str, Any]:
+        return {MARK: _progress(execution, place)}
+
+    def page(self) -> dict[str, Any]:
+        return {MARK: True}
+
+    def button(self, does: str, pause: Pause | None, *, approves: bool = False) -> str:
+        if pause is None:
+            return "Stop this deployment and roll it back, one node at a time."
+        then = self.messages.after_approval(pause)
+        return f"Go on: {then}." if approves else "Replace no further node with it."
+
+    def comment(self, state: str) -> str:
+        return ROLLING_COMMENTS.get(state) or super().comment(state)
+
+    def approval_ends(self, asked_at: float) -> float:
+        """It waits until the deployment's deadline."""
+        began = table(table(self.document, "observation"), "memory").get("began", asked_at)
+        return began + table(self.document, "timing").get("deadlineSeconds", 0)
+
+    def frame(self, names: Nodes | None) -> dict[str, Any]:
+        """The steps that are done, and where the deployment turned back."""
+        headings = {colour: word.capitalize() for colour, word in self.sides().items()}
+        if not (done := steps(self.document)):
+            return {"sides": headings}
+        name = names.name_or_address if names else str
+        forward = sum(not step["back"] for step in done)
+        why = table(table(self.document, "observation"), "meaning").get("cause") or ""
+        return {
+            "sides": headings,
+            "steps": [
+                {"step": f"{step['kind']} {name(step['address'])}", "why": step["reason"]}
+                for step in done
+            ],
+            "votes": {"done": len(done)},
+            "turns": [{"done": forward, "goal": "blue", "why": why}] * self._has_turned(),
+        }
+
+    def names(self, seen: ClusterObservation, before: Nodes | None) -> Nodes:
+        return Nodes(seen, before, by_task=True)
+
+    def old_tasks(self, first: ClusterObservation) -> set[str]:
+        """A tool updates one service after the other, and until its turn a task is not outdated,
+        so it is green. The locks have kept the first voters, so those have the old version."""
+        record = table(table(table(self.document, "deployment"), "cache"), "record")
+        if len(table(record, "targets")) >= len(table(record, "before")):
+            return set()
+        return {one.task for one in first.voters if one.task and is_locked(one, first.at)}
+
+    def coloured(self, seen: ClusterObservation, old: Collection[str]) -> ClusterObservation:
+        if self._has_turned():
+            return seen
+        nodes = (replace(n, colour=Colour.BLUE) if n.task in old else n for n in seen.nodes)
+        return replace(seen, nodes=tuple(nodes))
+
+    def _has_turned(self) -> bool:
+        return "poll" in table(self.document, "rollback")
+
+
+def _progress(execution: Execution, place: Position) -> dict[str, Any]:
+    """How far a rolling deployment is."""
+    document = place.document
+    state, rollback = DeployState.read(document), table(document, "rollback")
+    statuses = [stage["status"] for stage in stages(document)]
+    waits = waits_for(document) or str(rollback.get("reason") or "")
+    ended = (rollout(document), table(rollback, "rollout"))
+    superseded = any(one.get("replacedBy") for one in ended)
+    poll = last_poll(document) if execution.running else {}
+    return {
+        "services": list(state.deployment.services),
+        "nodes": len(statuses),
+        "replaced": statuses.count("done"),
+        "waitsFor": waits if execution.running else "",
+        "restores": state.deployment.restores,
+        "superseded": superseded,
+        "held": state.outcome.held,
+        "phase": _phase(ending(execution.status, place), document, superseded=superseded),
+        "rule": poll.get("rule"),
+        "due": poll.get("due") or [],
+    }
+
+
+def _phase(result: ExecutionResult, document: Document, *, superseded: bool) -> str:
+    if table(document, "outcome").get("held"):
+        return Phase.HELD.value
+    if result is ExecutionResult.RUNNING:
+        return phase(document)
+    back = Phase.SUPERSEDED if superseded else Phase.ROLLED_BACK
+    went = Phase.ROLLED_BACK if table(document, "deployment").get("restores") else Phase.DEPLOYED
+    ends = {ExecutionResult.DEPLOYED: went, ExecutionResult.ROLLED_BACK: back}
+    return ends.get(result, Phase.ENDED).value

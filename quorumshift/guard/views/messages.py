@@ -1,0 +1,113 @@
+"""The notifications of a rolling deployment."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from quorumshift.domain.deployment.approval import TRAFFIC, Pause
+from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState
+from quorumshift.domain.messages.failure import STATUS, Command, Failure
+from quorumshift.domain.messages.notice import (
+    WATCH,
+    Notification,
+    answers_to,
+    compose,
+    for_execution,
+    revision_names,
+)
+from quorumshift.domain.messages.outcome import Messages, Outcome, caught
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.memory import NodeByNodeObservation
+
+
+class GuardMessages(Messages):
+    poll_class = NodeByNodeObservation
+    how_to_check = "Check the nodes with `quorumshift status`."
+    after_rejection = "no further node gets it"
+
+    @staticmethod
+    def after_approval(pause: Pause) -> str:
+        return "the first node is replaced" if pause is TRAFFIC else "the other nodes are replaced"
+
+    def started(self, state: DeployState) -> Notification:
+        commands = self._while_it_runs(state)
+        offered = commands[:1] if state.deployment.restores else commands
+        return self._compose("started", state, _what_has_started(state), offered)
+
+    def waits(self, deployment: str, title: str, text: str, pause: Pause | None) -> Notification:
+        """Report why a deployment waits. ``pause``: the approval that it waits for."""
+        commands: Iterable[Command] = (WATCH, STATUS)
+        if pause:
+            commands = answers_to(deployment, pause, self.after_approval(pause), "end it")
+        about = DeployState(deployment=DeploymentRef(deployment))
+        return self._compose(title, about, f"Deployment {deployment}: {text}", commands)
+
+    def held(self, state: DeployState, now: str, ways: str) -> Outcome:
+        """Report a deployment that is left unfinished. ``now``: the state of the services.
+        ``ways``: how the hold ends."""
+        failure = caught(state.error or CaughtError())
+        advice = f"{failure.advice} {ways[0].upper()}{ways[1:]}".lstrip()
+        failure = Failure(failure.code, self._with_earlier_cause(failure, state), now, advice)
+        commands = (STATUS, for_execution(state, "report", "what happened to each node"))
+        return self._outcome("held", state, failure, commands)
+
+    @staticmethod
+    def has_something_to_undo(state: DeployState) -> bool:
+        return not state.deployment.restores and state.revision.old != state.revision.new
+
+    def _what_follows(self, state: DeployState, *, replaced: bool) -> tuple[str, str]:
+        if replaced:
+            return "superseded", "Nothing is rolled back, and the votes stay locked"
+        return "rolling back", (
+            f"Deployment {state.deployment.id} is being rolled back: the revision from before "
+            "returns, one node at a time"
+        )
+
+    def _what_is_left(self, state: DeployState, another: str, *, replaced: bool) -> tuple[str, str]:
+        now = self._result(state, revision_names(state)[0])
+        if not another:
+            return "replaced" if replaced else "rolled back", now
+        return "superseded", now if replaced else self._superseded(state, another)
+
+    def _result(self, state: DeployState, expected: str) -> str:
+        return f"{state.outcome.serving or 'The tasks were not listed'}. The votes stay locked."
+
+    def _superseded(self, state: DeployState, another: str) -> str:
+        return f"A later deployment has the nodes now. {self._result(state, '')}"
+
+    def _with_earlier_cause(self, failure: Failure, state: DeployState) -> str:
+        if state.observation.meaning.cause in failure.cause:
+            return failure.cause
+        return super()._with_earlier_cause(failure, state)
+
+    def _compose(
+        self,
+        title: str,
+        state: DeployState,
+        text: str,
+        commands: Iterable[Command],
+        error: str = "",
+    ) -> Notification:
+        if state.observation.checks is not None:
+            state = replace(state, verification=None)  # nodes have stopped since it was made
+        return compose(self.service, title, state, text, commands, error, without=("traffic",))
+
+
+def _what_has_started(state: DeployState) -> str:
+    deployment, request = state.deployment, state.known_request
+    how = "follows what ECS is deploying" if request and request.follow else "has started"
+    if deployment.restores:
+        how = "brings back the revisions from before an unfinished deployment"
+    where = f" in {and_list(deployment.services)}" if deployment.services else ""
+    bakes = f" The first one must vote for {deployment.bake_seconds} s before the next begins."
+    then = "held, with all votes locked" if deployment.held_if_bad else "rolled back"
+    text = (
+        f"Deployment {deployment.id} {how}{where}. One node at a time is replaced, when the "
+        f"cluster can spare it.{bakes * bool(deployment.bake_seconds)} If that fails, the "
+        f"deployment is {then}."
+    )
+    final = " Once the last old voter has left, it cannot be undone."
+    if deployment.converts:
+        return f"{text} It goes one way: once a new node has started, it is held instead."
+    return text + final * state.irreversible

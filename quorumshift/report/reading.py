@@ -1,0 +1,202 @@
+"""Reads an execution's data for the reports.
+
+Nothing here fails on unexpected data: another release may have run the execution, and Step
+Functions may have truncated the data.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.data import table
+from quorumshift.domain.deployment.approval import Approval, Pause, approval_of
+from quorumshift.domain.deployment.marks import StopRequest, find_stop
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.rules import Phase
+
+Document = Mapping[str, Any]
+
+
+def steps(document: Document) -> list[Document]:
+    """The steps that a rolling deployment and its rollback have done: ``kind``, ``address``,
+    ``reason``, ``at``, and ``back`` for those of the rollback."""
+    polls = (table(document, "observation"), table(table(document, "rollback"), "poll"))
+    return [
+        {**step, "back": bool(back)}
+        for back, poll in enumerate(polls)
+        for step in _rows(poll, "steps", "kind", "address", "reason")
+        if isinstance(step.get("at"), (int, float))
+    ]
+
+
+def last_poll(document: Document) -> Document:
+    """The latest poll of a rolling deployment or of its rollback; empty between the two."""
+    forward = {} if "stop" in document else table(document, "observation")
+    return table(table(document, "rollback"), "poll") or forward
+
+
+def phase(document: Document) -> str:
+    """The phase of a rolling deployment that runs. An earlier release stored none."""
+    if "stop" in document or table(document, "deployment").get("restores"):
+        return Phase.ROLLING_BACK.value
+    begun = Phase.REPLACING if table(document, "deployment") else Phase.PREPARING
+    return str(table(document, "observation").get("phase") or begun.value)
+
+
+def phase_text(name: object) -> str:
+    """A phase in words: ``rollingBack`` → ``rolling back``."""
+    return re.sub("[A-Z]", lambda capital: f" {capital[0].lower()}", str(name or ""))
+
+
+def ruled(poll: Document) -> str:
+    """What a poll or a record waits for, after the name of the rule that holds the next node."""
+    rule, text = poll.get("rule"), str(poll.get("waitsFor") or "")
+    return f"{rule}: {text}" if rule and text else text
+
+
+def waits_for(document: Document) -> str:
+    """What a rolling deployment that goes on waits for, as a sentence; or empty."""
+    observation = table(document, "observation")
+    goes_on = table(observation, "meaning").get("decision") == "wait" and "stop" not in document
+    return str(observation.get("waitsFor") or "") if goes_on else ""
+
+
+def traffic(document: Document) -> Document:
+    """The last measured split of the traffic, ``{"blue", "green"}`` in percent, or empty."""
+    looks = (table(table(document, key), "rollout") for key in ("rollback", "observation"))
+    known = (table(look, "traffic") for look in looks)
+    return next((found for found in known if _are_weights(found)), {})
+
+
+def rollout(document: Document) -> Document:
+    """The deployment, as the engine last reported it; empty if there is none."""
+    return table(table(document, "observation"), "rollout")
+
+
+def stages(document: Document) -> list[Document]:
+    """The deployment's stages in their order: ``name``, ``status``, ``message``."""
+    return _rows(rollout(document), "stages", "name", "status")
+
+
+def checks(document: Document) -> list[Document]:
+    """The result of each hook, as the latest step has read it."""
+    looks = (table(document, key) for key in ("outcome", "observation"))
+    known = (_rows(look, "checks", "name", "passed", "reason") for look in looks)
+    return next(filter(None, known), [])
+
+
+def alarms(document: Document) -> list[Document]:
+    """The deployment's alarms: ``name``, ``ringing``, ``reason``, ``off``."""
+    return _rows(table(document, "observation"), "alarms", "name", "ringing")
+
+
+def alarms_ignored(document: Document) -> bool:
+    """Whether no alarm stops the deployment, because the request asked for that."""
+    return rollout(document).get("ignoresAlarms") is True
+
+
+def approval(document: Document, pause: Pause | None = None) -> Approval:
+    """Return the state of an approval, by default the latest one."""
+    return approval_of(map(_result, checks(document)), pause)
+
+
+def stop_request(document: Document) -> StopRequest | None:
+    """Who stopped the deployment and why, from an execution's data or from its record."""
+    rows = _rows(document, "checks", "name", "passed", "reason")
+    return find_stop(map(_result, rows or checks(document)), str(document.get("cause") or ""))
+
+
+def _result(check: Document) -> HookResult:
+    evidence = dict(table(check, "evidence"))
+    return HookResult(check["name"], check["passed"], check["reason"], evidence)
+
+
+def failures(document: Document) -> list[Document]:
+    """Green tasks that stopped by themselves: ``task``, ``reason``, ``exitCode``."""
+    return _rows(table(document, "observation"), "failures", "task", "reason")
+
+
+def nodes(document: Document) -> list[Document]:
+    """The cluster's nodes, as last observed: ``address``, ``colour``, ``standing``."""
+    looks = (table(table(document, key), "cluster") for key in ("rollback", "observation"))
+    known = (_rows(look, "nodes", "address", "colour", "standing") for look in looks)
+    return next(filter(None, known), [])
+
+
+def verdict(document: Document) -> Document:
+    """The latest verdict on the cluster: ``decision``, ``reasons``, ``evidence``. Empty during a
+    rollback, when there is none."""
+    if after := table(table(document, "outcome"), "cluster"):
+        return after
+    return {} if "rollback" in document else table(table(document, "observation"), "verdict")
+
+
+def build_line(document: Document) -> str:
+    """The build in one line. Empty if there is none."""
+    build = table(document, "build")
+    phase = f", phase {build['phase']}" if build.get("phase") else ""
+    return f"{build['id']} {build.get('status') or 'running'}{phase}" if build.get("id") else ""
+
+
+def texts(document: Document, key: str) -> list[str]:
+    """The list of texts under ``key``, or an empty one."""
+    found = document.get(key)
+    return [str(one) for one in found] if isinstance(found, list) else []
+
+
+def short(arn: object) -> str:
+    """The part of an ARN after its last slash."""
+    return str(arn or "").rpartition("/")[2]
+
+
+def is_declared(found: Document) -> bool:
+    """Whether a verdict's evidence, or an observation, knows only which nodes are ready."""
+    return found.get("membership") == Membership.DECLARED
+
+
+def cluster_line(found: Document) -> str:
+    """The evidence of a verdict in one line: voters, learners, leader."""
+    voters, learners, healthy = (texts(found, key) for key in ("voters", "learners", "healthy"))
+    if is_declared(found):
+        leads = f"; leader {found['leader']}" if found.get("leader") else ""
+        return f"nodes {', '.join(voters) or 'none'}{leads}; {len(healthy)} ready"
+    learning = f"; learners {', '.join(learners)}" if learners else ""
+    return (
+        f"voters {', '.join(voters) or 'unknown'}{learning}; "
+        f"leader {found.get('leader') or 'none'}, term {found.get('term')}; "
+        f"{len(healthy)} of {len(voters)} healthy"
+    )
+
+
+def tolerance_line(found: Document) -> str:
+    """The evidence of a verdict, without its advice: a rolling deployment stops a voter on
+    purpose, and nobody should bring that one back."""
+    healthy, voters = (len(texts(found, key)) for key in ("healthy", "voters"))
+    if is_declared(found):
+        return f"{healthy} nodes are ready"
+    tolerance = found.get("tolerance")
+    spare = f"tolerance is {tolerance}" if isinstance(tolerance, int) else "tolerance is unknown"
+    return f"{healthy} of {voters} voters are healthy; {spare}"
+
+
+def sentence(said: Document) -> str:
+    """The reasons of a verdict."""
+    return " ".join(texts(said, "reasons"))
+
+
+def _rows(document: Document, key: str, *needed: str) -> list[Document]:
+    """The rows under ``key`` that have all ``needed`` keys."""
+    found = document.get(key)
+    rows = found if isinstance(found, list) else []
+    return [row for row in rows if isinstance(row, Mapping) and _has(row, needed)]
+
+
+def _has(row: Document, needed: Iterable[str]) -> bool:
+    return all(isinstance(row.get(key), (str, bool)) for key in needed)
+
+
+def _are_weights(found: Document) -> bool:
+    return all(isinstance(found.get(colour), (int, float)) for colour in ("blue", "green"))

@@ -1,0 +1,13 @@
+"""Finds the view of an execution. Its data decide, not the configuration: the GitHub action has
+none, and the service may have had another engine."""
+
+from __future__ import annotations
+
+from quorumshift.guard.views.execution import MARK, GuardView
+from quorumshift.report.reading import Document
+from quorumshift.report.view import View
+
+
+def view_of(document: Document, unmarked: type[View] = View) -> View:
+    """Return the view of an execution's data, or of its record."""
+    return GuardView(document) if document.get(MARK) else unmarked(document)
