@@ -17,6 +17,7 @@ from quorumshift.adapters.aws.ecs.service import (
     EcsService,
     TaskListing,
     TaskLocks,
+    definitions,
     list_tasks,
     own_address,
 )
@@ -66,8 +67,11 @@ class Fleet:
     ) -> None:
         """``aliases``, ``locate``: see :class:`EcsService`."""
         self._ecs, self._cluster = ecs, cluster
+        self.definition = definitions(ecs)
         self._each = {
-            one: EcsService(ecs, cluster, one, container, _task_sets, aliases, locate)
+            one: EcsService(
+                ecs, cluster, one, container, _task_sets, aliases, locate, self.definition
+            )
             for one in services
         }
         self._first = self._each[services[0]]
@@ -224,10 +228,6 @@ class Fleet:
     def digest(self, revision: str) -> str:
         """The digest that the first service runs with this revision; empty: none."""
         return self._first.digest(revision)
-
-    def definition(self, revision: str) -> Mapping[str, Any]:
-        """A task definition, as ECS describes it."""
-        return self._ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
 
     def deploy(
         self, service: str, revision: str, changes: Mapping[str, Any] | None = None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -246,6 +247,11 @@ def _listed_task_sets(service: dict[str, Any]) -> list[dict[str, Any]]:
     return list(service.get("taskSets") or ())
 
 
+def definitions(ecs: Any) -> Callable[[str], Mapping[str, Any]]:
+    """Return a function that describes a revision (ARN), once: only its status ever changes."""
+    return cache(lambda arn: ecs.describe_task_definition(taskDefinition=arn)["taskDefinition"])
+
+
 class EcsService:
     """Implements ``ports.TaskDiscovery``. Each task set has the id of its deployment."""
 
@@ -258,17 +264,18 @@ class EcsService:
         task_sets: Callable[[dict[str, Any]], list[dict[str, Any]]] | None = None,
         aliases: Collection[str] = (),
         locate: Callable[[dict[str, Any]], str] = lambda task: "",
+        definition: Callable[[str], Mapping[str, Any]] | None = None,
     ) -> None:
         """``task_sets``: derives them from DescribeServices' response, if that lists none.
         ``aliases``: other names that ``container`` may have. ``locate``: returns the address of a
-        task that has none of its own."""
+        task that has none of its own. ``definition``: from :func:`definitions`, to share it."""
         self._ecs = ecs
         self._cluster = cluster
         self._service = service
         self._container = container
         self._names = {container, *aliases}
         self._locks = TaskLocks(ecs, cluster)
-        self._checked: dict[str, frozenset[str]] = {}
+        self._definition = definition or definitions(ecs)
         self._task_sets = task_sets or _listed_task_sets
         self._address = lambda task: _address(task) or locate(task)
 
@@ -436,15 +443,11 @@ class EcsService:
 
     def _must_be_healthy(self, task_definition: str) -> frozenset[str]:
         """The containers with a health check that are essential, or the service's own."""
-        if task_definition not in self._checked:  # a revision never changes
-            found = self._ecs.describe_task_definition(taskDefinition=task_definition)
-            self._checked[task_definition] = frozenset(
-                one["name"]
-                for one in found["taskDefinition"]["containerDefinitions"]
-                if one.get("healthCheck")
-                and (one.get("essential", True) or one["name"] in self._names)
-            )
-        return self._checked[task_definition]
+        return frozenset(
+            one["name"]
+            for one in self._definition(task_definition)["containerDefinitions"]
+            if one.get("healthCheck") and (one.get("essential", True) or one["name"] in self._names)
+        )
 
     def _failure(self, task: dict[str, Any]) -> TaskFailure:
         containers = task.get("containers") or []
