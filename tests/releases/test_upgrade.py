@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from tests.releases.record import ROOT
+from tests.releases.upgrade_guard import UPDATED
 
 
 def upgrade(script, release, folder):
@@ -32,4 +33,6 @@ def test_an_upgrade_under_load_then_a_deployment_and_a_rollback(tmp_path):
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
 def test_a_guard_keeps_its_hold_when_it_gets_its_table(tmp_path):
-    assert "not authorized" not in upgrade("upgrade_guard", "10044edb", tmp_path)
+    """The update that fails before takes the grants from the new functions that still run."""
+    _, afterwards = upgrade("upgrade_guard", "10044edb", tmp_path).split(UPDATED)
+    assert "not authorized" not in afterwards

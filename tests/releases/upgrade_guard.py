@@ -8,7 +8,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-from awsstage.cloudformation.provision import provision
+import pytest
+
+from awsstage.cloudformation.provision import ProvisionFailed, provision
 from awsstage.core.quick import import_moto
 from quorumshift_rehearsal import ROLLING, run
 from quorumshift_rehearsal.instances import read_instances
@@ -21,6 +23,8 @@ from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.waiting import wait_for
 from tests.rehearsal.stock import LONGEST_SECONDS
 from tests.releases.upgrade import SPEED, Upgrade
+
+UPDATED = "the stack is updated"
 
 
 class GuardUpgrade(run.Rehearsal):
@@ -48,6 +52,17 @@ class GuardUpgrade(run.Rehearsal):
         except subprocess.CalledProcessError as error:  # it exits with 1 during a hold
             return json.loads(error.stdout)
 
+    def fail_without_dynamodb(self, todays: Path) -> None:
+        """Afterwards the old functions run again, and still get no answer from DynamoDB."""
+        world = self.world
+        self.running.aws.outage.unrouted.add("dynamodb")
+        with pytest.raises(ProvisionFailed, match=r"endpoint com\.amazonaws\.REGION\.dynamodb"):
+            provision(world, todays)
+        assert world.client("dynamodb").list_tables()["TableNames"] == []
+        keeper = self.configuration.names.function("Keep")
+        assert "FunctionError" not in world.client("lambda").invoke(FunctionName=keeper)
+        self.running.aws.outage.unrouted.clear()
+
     def rehearse(self) -> None:
         self.bring_up()
         world, repository = self.world, self.configuration.names.repository
@@ -57,7 +72,12 @@ class GuardUpgrade(run.Rehearsal):
         held = self.status()["hold"]
         assert world.client("dynamodb").list_tables()["TableNames"] == []
 
-        provision(world, run.Rehearsal._assembly(self, {}))
+        todays = run.Rehearsal._assembly(self, {})
+        self.fail_without_dynamodb(todays)
+        assert self.status()["hold"] == held
+
+        provision(world, todays)
+        world.events.say("stage", UPDATED)
         assert self.status()["hold"] == held is not None
         self.command("stop", "--no-wait")
         wait_for(world, self.is_guarded, "the rollback", LONGEST_SECONDS)

@@ -165,7 +165,7 @@ class Gate:
     def _answer(
         self, environ: dict[str, Any], body: bytes, service: str, name: str, caller: str
     ) -> Answer:
-        if (nothing := self._outage.answer(caller)) is not None:
+        if (nothing := self._outage.answer(caller, service)) is not None:
             return nothing
         try:
             task = self._world.task_roles.get(signature(environ).key)

@@ -1,6 +1,6 @@
 """Operations that run in the background and report by events, as all of CloudFormation's do: a
 creation with ``OnFailure=DELETE``, and the execution of a change set. The others answer when they
-have ended. An update that fails is not rolled back, so it ends as ``UPDATE_FAILED``.
+have ended. An update that fails ends as ``UPDATE_ROLLBACK_COMPLETE``.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def install(world: World) -> None:
             stack.parameters = changes.parameters
 
         def fail() -> None:
-            stack.status = "UPDATE_FAILED"
+            stack.status = "UPDATE_ROLLBACK_COMPLETE"
             stack._add_stack_event(stack.status)
 
         in_background(stack, update, fail)

@@ -3,13 +3,15 @@ is gone is removed last. A deletion removes each resource before those that it d
 
 Only some types can be changed or removed here; for all others the update is refused, and the
 message names the resource. Nobody waits for the deployment that a changed ECS service begins, as
-CloudFormation does. If a change is refused, the stack has its old template again, and what was
-changed before stays. An export that another stack uses cannot go: CloudFormation notices
-that before it removes anything, and takes back what it has done. Here nothing is done at all.
+CloudFormation does. If a change fails, the update is rolled back: what it has made is removed, and
+what it has changed is changed back, but for replaced and custom resources. An export that another
+stack uses cannot go: CloudFormation notices that before it removes anything, and takes back what it
+has done. Here nothing is done at all.
 """
 
 from __future__ import annotations
 
+import contextlib
 import graphlib
 import json
 from collections.abc import Callable, Iterator
@@ -38,7 +40,13 @@ def install(world: World) -> None:
     from moto.cloudformation import parsing
     from moto.cloudformation.models import CloudFormationBackend, Stack
 
-    def make(self: Any, changed: dict[str, list[str]], before: Properties) -> None:
+    def change_back(self: Any, name: str, before: Properties, differs: set[str]) -> None:
+        _, described, kind = parsing.parse_resource(before[name], self)
+        _change(world, kind, self[name].physical_resource_id, differs, described)
+
+    def make(
+        self: Any, changed: dict[str, list[str]], before: Properties, undo: contextlib.ExitStack
+    ) -> None:
         replaced = [name for name in changed["Modify"] if before[name]["Type"] in _REPLACED]
         for name in replaced:
             if before[name].get("UpdateReplacePolicy") != "Retain":
@@ -48,6 +56,8 @@ def install(world: World) -> None:
         for name in _in_order(after):
             if name in changed["Add"] or name in replaced:
                 _ = self[name]
+                if name not in replaced:
+                    undo.callback(remove, world, self, after, [name])
                 continue
             differs, made = _differing(before[name], after[name]), self[name]
             if self.retagged and after[name]["Type"] in _WEIGHTED:
@@ -58,6 +68,7 @@ def install(world: World) -> None:
             with blame(name, kind, self, "UPDATE"):
                 if kind != custom.TYPE:
                     _change(world, kind, made.physical_resource_id, differs, described)
+                    undo.callback(change_back, self, name, before, differs)
                     continue
                 old = parsing.parse_resource(before[name], self)[1]["Properties"]
                 made.physical_resource_id = custom.update(
@@ -73,7 +84,9 @@ def install(world: World) -> None:
         self.load_parameters()
         self.load_conditions()
         try:
-            make(self, changed, before)
+            with contextlib.ExitStack() as undo:
+                make(self, changed, before, undo)
+                undo.pop_all()
         except Exception:
             self._template, self._resource_json_map = was, before
             raise

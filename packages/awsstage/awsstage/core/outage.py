@@ -23,6 +23,8 @@ class Outage:
         self._lock = threading.Lock()
         self._until = 0.0
         self._refused = 0
+        self.unrouted: set[str] = set()
+        """The services that no function reaches, as IAM names them."""
 
     def begin(self, seconds: float) -> None:
         """From now on."""
@@ -31,11 +33,12 @@ class Outage:
         said = f"AWS answers no function for {seconds:.0f} s"
         self._world.events.say("fault", said)
 
-    def answer(self, caller: str) -> Answer | None:
+    def answer(self, caller: str, service: str = "") -> Answer | None:
         """What this caller gets instead of an answer; ``None``: AWS answers. Empty: it is no
         function."""
         with self._lock:
-            if not caller or time.monotonic() >= self._until:
+            is_down = service in self.unrouted or time.monotonic() < self._until
+            if not (caller and is_down):
                 return None
             self._refused += 1
             return UNAVAILABLE
