@@ -74,8 +74,9 @@ class ReadBack:
 # The last word of a child that counts: after it has read back what it was told is safe.
 
 
-FINISH_SECONDS = 90.0
-READ_BACK_SECONDS = 60.0
+FINISH_SECONDS = 330.0
+READ_BACK_SECONDS = 300.0
+"""Some servers are read key by key. On a busy machine 4,000 keys took over a minute."""
 HOPELESS_SECONDS = 2.0
 """To read back where no quorum answers: long enough to see that nobody does."""
 

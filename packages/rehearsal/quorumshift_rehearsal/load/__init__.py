@@ -14,7 +14,8 @@ if TYPE_CHECKING:  # this package is also the child, which needs no AWS client
 
 __all__ = ["Failure", "Load", "LoadResult", "LoadSnapshot", "Second"]
 
-_START_SECONDS = 20.0
+_START_SECONDS = 120.0
+"""For its process to report at all. A service that does not answer is noticed sooner."""
 _FIRST_ANSWER_SECONDS = 1.0
 
 
