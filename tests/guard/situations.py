@@ -1,52 +1,124 @@
 """Services and their tasks in a few letters.
 
-A deployment is a version's name and a number that orders it: ``good0``, ``new1``. ``moved`` is the
-revision of ``good``, whose tag names another image.
+A deployment is a version's name and a number that orders it: ``good0``, ``new1``. A task is its
+deployment, and may have a condition: ``new1:failed``.
 """
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
+from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.request.request import Request
 from quorumshift.guard.decisions.events import Requested
 from quorumshift.guard.decisions.life import Situation
-from quorumshift.guard.decisions.services import RanTask, ServiceState
+from quorumshift.guard.decisions.record import Record
+from quorumshift.guard.decisions.services import RanTask, ServiceState, Target
 from quorumshift.guard.decisions.versions import Image, Version
 
-_REVISIONS = {"good": 1, "moved": 1, "new": 2, "fix": 3}
+_VERSIONS = {
+    # name: revision, tag, digest, settings
+    "older": (0, 0, "older", "settings"),
+    "good": (1, 1, "good", "settings"),
+    "moved": (1, 1, "moved", "settings"),  # the tag names another image
+    "new": (2, 2, "new", "settings"),
+    "newer": (2, 2, "newer", "settings"),
+    "fix": (3, 3, "fix", "settings"),
+    "copy": (4, 1, "good", "settings"),
+    "pin": (5, 1, "good", "settings"),  # our copy, which names the digest
+    "repin": (6, 1, "good", "tuned"),  # the team's copy of ours
+    "newpin": (7, 2, "new", "settings"),
+    "tuned": (8, 1, "good", "tuned"),
+}
+_CONDITIONS = {
+    "": {},
+    "sick": {"healthy": False},
+    "pending": {"started": False, "healthy": False},
+    "stopping": {"wanted": False},
+    "failed": {"wanted": False, "healthy": False},
+    "unpulled": {"wanted": False, "started": False, "healthy": False},
+}
 
 
 def version(deployment, *, pulled=True):
     name = deployment.rstrip("0123456789")
-    number = _REVISIONS[name]
-    image = Image("app", f"etcd:v3.{number}", f"sha256:{name}" if pulled else "")
-    return Version(f"arn/app:{number}", (image,), "settings", deployment, keeps_data=True)
+    revision, tag, digest, settings = _VERSIONS[name]
+    pinned = name.endswith("pin")
+    image = Image("app", f"etcd:v3.{tag}", f"sha256:{digest}" if pulled or pinned else "", pinned)
+    return Version(f"arn/app:{revision}", (image,), settings, deployment, keeps_data=True)
 
 
-def service(name, text):
-    """``text``: the deployment of each running task, then ``>`` and the primary one."""
-    running, _, primary = (part.split() for part in text.partition(">"))
-    primary = (primary or running)[0]
+def target(deployment):
+    return Target(deployment, version(deployment).revision, 100.0 * int(deployment[-1]))
+
+
+def _task(arn, deployment, condition):
+    found = RanTask(arn, version(deployment), arn, wanted=True, started=True, healthy=True)
+    found = replace(found, **_CONDITIONS[condition])
+    failure = TaskFailure(arn, "it exited", 1) if condition in ("failed", "unpulled") else None
+    return replace(found, version=version(deployment, pulled=found.started), failure=failure)
+
+
+def service(text, name="s0", *, desired=None, given_up=()):
+    """``text``: each task, then ``>`` and the primary deployment. ``given_up``: by ECS."""
+    listed, _, primary = (part.split() for part in text.partition(">"))
+    each = [one.partition(":")[::2] for one in listed]
+    primary = primary[0] if primary else each[0][0]
+    tasks = tuple(_task(f"{name}/{one}/{n}", one, how) for n, (one, how) in enumerate(each))
+    wanted = [(one.version.deployment, one.started) for one in tasks if one.wanted]
     deployments = [
         {
             "id": one,
             "status": "PRIMARY" if one == primary else "ACTIVE",
             "taskDefinition": version(one).revision,
-            "runningCount": running.count(one),
-            "createdAt": datetime.fromtimestamp(100 * int(one[-1]), UTC),
+            "runningCount": wanted.count((one, True)),
+            "pendingCount": wanted.count((one, False)),
+            "createdAt": datetime.fromtimestamp(target(one).at, UTC),
+            **(
+                {"rolloutState": "FAILED", "rolloutStateReason": "it broke"}
+                if one in given_up
+                else {}
+            ),
         }
-        for one in {*running, primary}
+        for one in dict.fromkeys([*(one for one, _ in each), primary])
     ]
-    described = {"serviceName": name, "desiredCount": len(running), "deployments": deployments}
-    tasks = tuple(
-        RanTask(f"{name}/{one}/{n}", version(one), wanted=True, started=True, healthy=True)
-        for n, one in enumerate(running)
-    )
-    return ServiceState(described, tasks, version(primary, pulled=False))
+    desired = len(wanted) if desired is None else desired
+    described = {"serviceName": name, "desiredCount": desired, "deployments": deployments}
+    return ServiceState(described, tasks, replace(version(primary, pulled=False), deployment=""))
 
 
-def situation(text, now=1000.0, **keys):
+def services(text, **more):
     """``text``: the services, with ``|`` between them."""
-    return Situation([service(f"s{n}", one) for n, one in enumerate(text.split("|"))], now, **keys)
+    return tuple(service(one, f"s{n}", **more) for n, one in enumerate(text.split("|")))
+
+
+def situation(text, now=1000.0, *, desired=None, given_up=(), **keys):
+    return Situation(services(text, desired=desired, given_up=given_up), now, **keys)
+
+
+def each(kind, text):
+    """Service → its version or target. ``-`` leaves a service out."""
+    return {f"s{n}": kind(one) for n, one in enumerate(text.split()) if one != "-"}
+
+
+def record(targets="new1", good="good0", *, tried="", back="", earlier="", final=False, **fields):
+    """A running deployment. ``final``: it is marked as irreversible."""
+    versions = each(version, good)
+    keys = (key for one in map(version, earlier.split()) for key in (one.key, one.key_of_names))
+    return Record(
+        **{
+            "id": "r-1",
+            "mark": Mark("1", 2, irreversible=final),
+            "began": 1000.0,
+            "before": {name: one.revision for name, one in versions.items()},
+            "targets": each(target, targets),
+            "versions": versions,
+            "tried": each(version, tried),
+            "back": each(target, back),
+            "earlier": tuple(keys),
+            **fields,
+        }
+    )
 
 
 def follow(execution, revision="new", *, automatic=True):

@@ -270,7 +270,7 @@ class _Decider:
             approval = approval_of(self.poll.checks, pause)
             approved = approval.answer and approval.answer.passed
             if pause.name in record.mark.approve and not approved:
-                asked = approval.question and pause.name in self.poll.memory.notified
+                asked = approval.question is not None and pause.name in self.poll.memory.notified
                 self.ask = None if asked else pause
                 return Gate(Rule.APPROVAL, f"It waits for `quorumshift approve` {place_of(pause)}.")
         return None

@@ -1,0 +1,549 @@
+"""The one decision: which gate holds, what is stored, and when an execution ends."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.copies import Agreement, Comparison
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, answered
+from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.poll import DeploymentDecision
+from quorumshift.domain.deployment.progress import Alarm, EndedBy, HookResult, TaskFailure
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rules import Phase, Rule
+from quorumshift.guard.decisions import verdict
+from quorumshift.guard.decisions.copies import Compared
+from quorumshift.guard.decisions.decision import decide, place_of
+from quorumshift.guard.decisions.memory import WAIT, Bake, DoneStep, Limits, Poll
+from quorumshift.guard.decisions.record import Status
+from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.versions import MINOR, OneWay
+from tests.guard.observations import DOWN, LATER, LEARNS, OUTSIDE, UNLOCKED, observation
+from tests.guard.situations import each, record, target, version
+
+BEGUN = "good0 > new1 | good0 > new1 | good0 > new1"
+ONE, ALL = "good0 > new1 | good0 > new1 | new1", "new1 | new1 | new1"
+BACK, OLD = "good0 | good0 | new1 > good2", "good0 | good0 | good0"
+SWAP = "good0 good0 good0 new1 > new1"
+FIRST = "s2/new1/0"
+STATIC = Limits(managed=False, node_seconds=900, bake_seconds=0, roll_back_others=None)
+MANAGED, BAKES = replace(STATIC, managed=True), replace(STATIC, bake_seconds=300)
+COMPARES = replace(STATIC, compares=True)
+BAD = verdict.fault("VoterCrashed", "it crashed")
+RESTORING = {"foreign": True, "ungated": True}
+
+
+def three(targets="new1 new1 new1", **fields):
+    return record(targets, "good0 good0 good0", **fields)
+
+
+def turned(**fields):
+    return three(**{"status": Status.ROLLING_BACK, "bad": ("new1",), "tried": "new1"} | fields)
+
+
+def decided(text, known=None, limits=STATIC, *, memory=None, poll=None, seen=None, **keys):
+    """The last poll saw the same a second ago, and has checked the new nodes. ``memory``, ``poll``,
+    ``seen``: other fields of those."""
+    known = known or (three() if "|" in text else record())
+    found = observation(text, known, **{"desired": 1 if "|" in text else 3} | keys)
+    found = replace(found, **seen or {})
+    phase = Phase.ROLLING_BACK if known.status is Status.ROLLING_BACK else Phase.REPLACING
+    last = replace(Poll.first("r-1", 900.0, 3600, phase), at=999.0)
+    new = (task for one in found.tasks for task in one.current if "good0" not in task)
+    steady = replace(
+        verdict.remember_cluster(last, found),
+        steady_since=900.0,
+        progress_at=900.0,
+        targets=known.targets,
+        checked=tuple(new),
+    )
+    last = replace(last, memory=replace(steady, **memory or {}), **poll or {})
+    return decide(found, last, limits)
+
+
+def step(decision):
+    found = decision.move.step
+    return f"{found.kind} {found.address}" if found else decision.poll.rule
+
+
+def test_a_poll_has_what_the_views_show():
+    found = decided(ONE, poll={"unseen": "AWS was down", "meaning": BAD}, n0=DOWN, leader="n1")
+    poll = found.poll
+    assert (poll.at, poll.waited, poll.unseen, poll.meaning) == (1000.0, 100, "", WAIT)
+    assert (poll.cluster.at, poll.verdict.evidence.leader) == (1000.0, "n1")
+    assert (poll.healthy, poll.health[:6]) == (("s1/good0/0", FIRST), "2 of 3")
+    assert (poll.waits_for, [one.address for one in poll.due]) == (
+        "It is not healthy.",
+        ["n0", "n1"],
+    )
+    assert (poll.phase, poll.rule, found.rolls_back) == (Phase.REPLACING, None, False)
+
+
+@pytest.mark.parametrize(
+    ("text", "known", "memory", "stages"),
+    [
+        (BEGUN, three(), {}, "running pending pending"),
+        (ONE, three(), {}, "done running pending"),
+        (ONE, three(), {"bake": Bake(FIRST, 990.0)}, "running pending pending"),
+        (ONE, three(), {"bake": Bake(FIRST, 1.0, done=True)}, "done running pending"),
+        (ONE, three(), {"fault": BAD}, "done failed pending"),
+        ("good0 | good0 | good0 > new1", three("- - new1"), {}, "running"),
+        ("good0 | good0 | good0 > new1", three("- - new1"), {"checked": ("a", "b")}, "done done"),
+    ],
+)
+def test_each_node_is_a_stage(text, known, memory, stages):
+    found = decided(text, known, memory=memory).poll.deployment.stages
+    expected = [(f"Node {n}", one) for n, one in enumerate(stages.split(), 1)]
+    assert [(one.name, one.status) for one in found] == expected
+
+
+def test_and_the_rule_that_holds_the_first_node():
+    found = decided(ONE, memory={"left": 9}, n2=DOWN).poll
+    assert (found.rule, found.memory.left) == (Rule.ONE_AT_A_TIME, 2)
+    found = decided(ONE, n0={"foreign_until": LATER}, n1={"foreign_until": LATER}).poll
+    assert (found.rule, found.meaning) == (Rule.PROTECTED_BY_OTHERS, WAIT)
+
+
+# The gates
+
+
+def test_nothing_is_released_before_the_cluster_has_been_steady():
+    assert step(decided(BEGUN, memory={"steady_since": 990.0})) == "release n1"
+    found = decided(BEGUN, memory={"steady_since": 991.0})
+    assert (step(found), found.poll.memory.progress_at) == (Rule.STABILISING, 900.0)
+    assert found.poll.waits_for == "The cluster must stay healthy for a moment."
+    assert step(decided(BACK, turned(), memory={"steady_since": 991.0})) is Rule.STABILISING
+
+
+def test_nor_before_ecs_shows_the_deployment():
+    known = three(began=990.0)
+    found = decided("good0 > new1 | good0 > new1 | good0", known, memory={"targets": {}})
+    assert (step(found), found.poll.memory.targets) == (
+        Rule.NOT_FOLLOWED,
+        each(target, "new1 new1"),
+    )
+
+
+def test_each_new_voter_is_checked_once_it_is_healthy():
+    found = decided(ONE, memory={"checked": ()})
+    assert (step(found), found.check.address) == (Rule.CHECKS, "n2")
+    assert decided(ONE, memory={"checked": ()}, n2=DOWN).check is decided(ONE).check is None
+
+
+def test_the_first_one_bakes_which_counts_against_no_nodes_time():
+    found = decided(ONE, limits=BAKES, leader="n2")
+    assert (step(found), found.poll.phase) == (Rule.BAKING, Phase.BAKING)
+    assert (found.poll.memory.bake.task, found.poll.memory.progress_at) == (FIRST, 1000.0)
+    found = decided(ONE, limits=BAKES, memory={"bake": Bake(FIRST, 700.0)})
+    assert (step(found), found.poll.phase) == ("release n1", Phase.REPLACING)
+    assert decided(ONE).poll.memory.bake is None
+    assert decided(ONE).poll.memory.progress_at == 900.0
+
+
+def test_meanwhile_a_second_one_does_not_take_the_quorum_from_the_old_version():
+    def next_step(known, **more):
+        text, limits = "good0 good0 new1 new1 > new1", replace(BAKES, managed=True)
+        return step(decided(text, known, limits, desired=5, n3=OUTSIDE, **more))
+
+    assert next_step(record()) != "admit n3"
+    assert next_step(record(earlier="new0")) == "admit n3"
+    assert (
+        next_step(record(), poll={"deployment": Poll.without_execution(0).deployment}) == "admit n3"
+    )
+
+
+def test_a_rollback_has_nothing_to_prove():
+    known, limits = record(status=Status.ROLLING_BACK, bakes=True), replace(BAKES, managed=True)
+    found = decided("new1 new1 good2 good2 > good2", known, limits, desired=5, n3=OUTSIDE)
+    assert step(found) == "admit n3"
+
+
+def asking(pause):
+    return HookResult(f"Pause {pause.name}", True, "", {pause.asks: ""})
+
+
+BOTH = three(mark=Mark("1", 2, approve=(TRAFFIC.name, HANDOVER.name)))
+APPROVED = (asking(TRAFFIC), answered(TRAFFIC, approved=True, who="kim"))
+
+
+@pytest.mark.parametrize(
+    ("text", "checks", "notified", "holds", "asks"),
+    [
+        (BEGUN, (), (), True, TRAFFIC),
+        (BEGUN, (asking(TRAFFIC),), (), True, TRAFFIC),
+        (BEGUN, (), (TRAFFIC.name,), True, TRAFFIC),
+        (BEGUN, (asking(TRAFFIC),), (TRAFFIC.name,), True, None),
+        (BEGUN, APPROVED, (), False, None),
+        (ONE, APPROVED, (), True, HANDOVER),
+        (ALL, APPROVED, (), False, None),
+    ],
+)
+def test_it_asks_before_the_first_node_and_after_it(text, checks, notified, holds, asks):
+    found = decided(text, BOTH, seen={"checks": checks}, memory={"notified": notified})
+    waits = (found.poll.rule, found.poll.phase) == (Rule.APPROVAL, Phase.WAITING_FOR_APPROVAL)
+    assert (waits, found.ask) == (holds, asks)
+
+
+def test_a_rejection_is_no_approval():
+    rejected = (asking(TRAFFIC), answered(TRAFFIC, approved=False, who="kim"))
+    found = decided(BEGUN, BOTH, seen={"checks": rejected})
+    assert (found.poll.meaning.error, found.move.step) == ("Rejected", None)
+    final = replace(BOTH, mark=replace(BOTH.mark, irreversible=True))
+    found = decided(BEGUN.replace("good0", "fix0"), final, seen={"checks": rejected})
+    assert step(found) is Rule.APPROVAL
+    assert (place_of(TRAFFIC), place_of(HANDOVER)) == (
+        "before the first node",
+        "after the first node",
+    )
+
+
+def test_a_freeze_holds_the_next_node_but_not_the_bake():
+    frozen = {"frozen": "It is Friday"}
+    found = decided(ONE, seen=frozen)
+    assert (step(found), found.poll.phase) == (Rule.FREEZE, Phase.FROZEN)
+    assert step(decided(ONE, limits=BAKES, seen=frozen, leader="n2")) is Rule.BAKING
+
+
+FAILED = {"failures": (TaskFailure("t", "it exited"),)}
+
+
+@pytest.mark.parametrize("known", [turned(), three("- - good2", **RESTORING)])
+def test_after_a_failure_on_the_way_back_all_must_stay_healthy_for_a_bake(known):
+    def held(since, poll=FAILED, text=BACK):
+        found = decided(text, known, BAKES, poll=poll, memory={"steady_since": since})
+        return found.poll.rule is Rule.BAKING
+
+    assert (held(701.0), held(700.0), held(701.0, {})) == (True, False, False)
+    assert not held(701.0, text="good0 | good0 | good2")
+
+
+def test_no_other_deployment_waits_for_that():
+    assert step(decided(BEGUN, limits=BAKES, poll=FAILED)) == "release n1"
+
+
+# The steps
+
+
+@pytest.mark.parametrize(
+    ("steps", "keys", "waits"),
+    [
+        ([(941.0, "release", "n0")], {}, True),
+        ([(940.0, "release", "n0")], {}, False),
+        ([(990.0, "release", "n1")], {}, False),
+        ([(990.0, "release", "n9")], {}, False),
+        ([(990.0, "release", "n0"), (991.0, "lock", "n0")], {}, False),
+        ([(990.0, "release", "n0"), (991.0, "drain", "n1")], {}, True),
+        (
+            [(990.0, "release", "n0")],
+            {"n1": UNLOCKED | {"locked_until": 0.0}, "n2": UNLOCKED},
+            False,
+        ),
+    ],
+)
+def test_no_second_voter_is_released_while_ecs_hides_the_first_release(steps, keys, waits):
+    done = tuple(DoneStep(at, StepKind(kind), address, "") for at, kind, address in steps)
+    limits = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
+    found = decided(BEGUN, limits=limits, poll={"steps": done}, **keys)
+    assert (found.move.step is None, found.move.rule is Rule.ONE_AT_A_TIME) == (waits, waits)
+    assert len(found.poll.due) == 3
+
+
+def test_only_an_execution_whose_version_is_not_bad_sends_requests():
+    limits = replace(STATIC, requests=frozenset({StepKind.DONE}))
+    released = {"steps": (DoneStep(1.0, StepKind.RELEASE, "n2", ""),)}
+    assert step(decided(ONE, limits=limits, poll=released)) == "done n0"
+    assert (
+        decided(
+            ONE, limits=limits, poll=released, memory={"fault": BAD, "fault_at": 999.0}
+        ).move.step
+        is None
+    )
+    alone = {**released, "deployment": Poll.without_execution(0).deployment}
+    assert decided(ONE, limits=limits, poll=alone).move.step is None
+
+
+def compared(text, agreement=Agreement.AGREE, *odd):
+    result = Comparison(agreement, "keys", odd=odd, majority=True, spare=odd)
+    return {"copies": Compared.after(None, result, observation(text).facts, 1000.0)}
+
+
+def test_the_copies_are_compared_first_and_an_odd_one_goes_first():
+    found = decided(BEGUN, limits=COMPARES)
+    assert (found.move.compare, found.poll.rule) == (True, Rule.COPIES_UNKNOWN)
+    memory = compared(BEGUN, Agreement.DIFFER, "n2")
+    assert step(decided(BEGUN, limits=COMPARES, memory=memory)) == "release n2"
+
+
+def test_a_bad_version_loses_its_new_voter_without_a_comparison():
+    limits, memory = replace(MANAGED, compares=True), {"fault": BAD, "fault_at": 941.0}
+    found = decided(SWAP, limits=limits, memory=memory, n3=UNLOCKED)
+    assert (step(found), found.poll.rule, found.poll.meaning) == (
+        "remove n3",
+        Rule.BAD_VERSION,
+        WAIT,
+    )
+    assert found.poll.waits_for != "it crashed"
+    assert decided(SWAP, limits=limits, memory={"steady_since": 999.0}, n3=UNLOCKED).move.compare
+
+
+def test_a_gate_that_finishes_the_swap_is_not_named_meanwhile():
+    found = decided(SWAP, limits=MANAGED, memory={"steady_since": 999.0}, n3=UNLOCKED)
+    assert (step(found), found.poll.rule) == ("remove n1", None)
+
+
+def test_a_bad_version_gets_no_vote_also_where_one_is_missing():
+    text, memory = "good0 good0 new1 > new1", {"fault": BAD, "fault_at": 999.0}
+    assert step(decided(text, limits=MANAGED, n2=OUTSIDE)) == "admit n2"
+    assert decided(text, limits=MANAGED, memory=memory, n2=OUTSIDE).move.step is None
+    known = record("good2", status=Status.ROLLING_BACK)
+    assert (
+        step(decided("new1 new1 good2 > good2", known, MANAGED, memory=memory, n2=OUTSIDE))
+        == "admit n2"
+    )
+
+
+@pytest.mark.parametrize(
+    ("since", "keys", "ends"),
+    [
+        (999.0, {"n3": OUTSIDE}, True),
+        (941.0, {"n3": LEARNS}, False),
+        (940.0, {"n3": LEARNS}, True),
+        (999.0, {"cluster": {"unsupported": ("It is odd.",)}}, True),
+        (
+            999.0,
+            {"cluster": {"unsupported": ("It is odd.",)}, "n3": OUTSIDE, "n2": UNLOCKED},
+            False,
+        ),
+        (999.0, {"n0": DOWN, "n1": DOWN}, False),
+    ],
+)
+def test_the_verdict_waits_a_minute_at_most_for_the_swap_to_be_undone(since, keys, ends):
+    found = decided(SWAP, limits=MANAGED, memory={"fault": BAD, "fault_at": since}, **keys)
+    assert found.poll.meaning == (BAD if ends else WAIT)
+
+
+# What counts against the version
+
+
+def test_the_first_fault_stays():
+    found = decided(ONE, seen={"alarms": (Alarm("5xx", firing=True),)})
+    assert (found.poll.memory.fault.error, found.poll.memory.fault_at) == ("AlarmRang", 1000.0)
+    assert (
+        decided(ONE, three(excused=("5xx",)), seen={"alarms": found.poll.alarms}).poll.alarms == ()
+    )
+
+
+def test_it_adds_up_the_time_in_which_a_new_voter_is_unhealthy():
+    memory = {"voted": {FIRST: 1.0}}
+    assert decided(ONE, memory=memory, n2=DOWN).poll.memory.troubles[FIRST].seconds == 1
+    later = decided(ONE, memory=memory, poll={"at": 1001.0}, n2=DOWN)
+    assert later.poll.memory.troubles[FIRST].seconds == 0
+    assert decided(ONE, turned(), memory=memory, n2=DOWN).poll.memory.troubles == {}
+
+
+def test_it_keeps_the_failed_tasks_of_its_own_deployments():
+    text, known = (
+        "good0 good0 good0 good0:failed new1:failed new1:failed > new1",
+        record(excused=("s0/new1/5",)),
+    )
+    found = decided(text, known, poll=FAILED).poll.failures
+    assert [one.task for one in found] == ["t", "s0/new1/4"]
+    many = tuple(TaskFailure(str(n), "") for n in range(150))
+    for known in (three(), turned()):
+        assert decided(ONE, known, poll={"failures": many}).poll.failures == many[50:]
+
+
+def test_a_rollback_counts_only_its_own_that_fail_from_now_on():
+    text = "good0 good0:failed good0:failed | good0 fix3:failed > fix3 | good0 good1:failed > good1"
+    known = turned(bad=("fix3", "good1"))
+    first = decided(text, known).poll
+    assert (first.failures, len(first.memory.failed_before)) == ((), 4)
+    later = decided(text, known, memory={"failed_before": ("s0/good0/1",)}).poll
+    assert [one.task for one in later.failures] == ["s0/good0/2"]
+    straggler = decided(
+        "good0 | good0 | good0 new2:failed > new2", turned(), memory={"failed_before": ()}
+    )
+    assert straggler.poll.failures == ()
+
+
+def test_what_goes_one_way_is_stored_at_once():
+    limits = replace(STATIC, one_way=OneWay(("etcd",), MINOR, at_first_start=True))
+    assert decided(ONE, limits=limits).state.record.converted == "s2"
+
+
+# The end
+
+
+def ending(found):
+    return found.state.record.status, found.poll.phase, found.poll.meaning.decision
+
+
+GOES_ON = (Status.RUNNING, Phase.REPLACING, DeploymentDecision.WAIT)
+
+
+def test_it_ends_when_every_node_is_new_and_whole():
+    found = decided(ALL)
+    assert ending(found) == (Status.SUCCEEDED, Phase.DEPLOYED, DeploymentDecision.SUCCEEDED)
+    assert found.state.good == each(version, "new1 new1 new1")
+    assert (found.poll.deployment.progress, len(found.poll.deployment.stages)) == ("succeeded", 3)
+    assert ending(decided(OLD, turned()))[:2] == (Status.ROLLED_BACK, Phase.ROLLED_BACK)
+    assert decided(OLD, turned()).poll.meaning.decision is DeploymentDecision.SUCCEEDED
+    assert ending(decided(ALL, n2=DOWN)) == ending(decided(ALL, memory={"checked": ()})) == GOES_ON
+
+
+def test_and_ecs_has_stopped_the_last_old_task():
+    found = decided("new1 new1 new1 good0 > new1", limits=MANAGED, n3=OUTSIDE)
+    assert (ending(found), found.poll.memory.progress_at) == (GOES_ON, 900.0)
+    listed = observation("new1 new1 new1 good0 > new1").services
+    found = decided("new1 new1 new1", seen={"services": listed})
+    assert (ending(found), found.poll.memory.progress_at) == (GOES_ON, 1000.0)
+    assert found.poll.waits_for == "ECS is stopping the last old tasks."
+
+
+@pytest.mark.parametrize(
+    ("memory", "rule"),
+    [
+        ({}, Rule.COPIES_UNKNOWN),
+        (compared(ALL, Agreement.UNKNOWN), Rule.COPIES_UNKNOWN),
+        (compared(ALL, Agreement.DIFFER, "n2"), Rule.COPIES_DIFFER),
+    ],
+)
+def test_and_the_copies_agree(memory, rule):
+    found = decided(ALL, three(final=True), COMPARES, memory=memory)
+    assert (ending(found), found.poll.rule, found.move.compare) == (GOES_ON, rule, not memory)
+    assert "copies" in found.poll.waits_for or "copy" in found.poll.waits_for
+    assert decided(ALL, limits=COMPARES, memory=compared(ALL)).poll.phase is Phase.DEPLOYED
+    assert decided(OLD, turned(), COMPARES).poll.phase is Phase.ROLLED_BACK
+
+
+@pytest.mark.parametrize(
+    ("known", "seen", "phase", "error"),
+    [
+        (three(), {"later": "r-2"}, Phase.SUPERSEDED, "ReplacedByAnother"),
+        (three(status=Status.HELD, ended_by=EndedBy.REQUEST), {}, Phase.HELD, "StoppedByRequest"),
+        (turned(ended_by=EndedBy.REQUEST), {}, Phase.ROLLING_BACK, "StoppedByRequest"),
+    ],
+)
+def test_somebody_else_may_have_ended_it(known, seen, phase, error):
+    last = decided(ONE).poll
+    poll = {"phase": Phase.REPLACING, "due": last.due, "rule": Rule.BAKING}
+    found = decided(ONE, known, seen=seen, poll=poll)
+    assert (found.poll.phase, found.poll.meaning.error) == (phase, error)
+    assert (found.poll.due, found.poll.rule, found.move.reason) == ((), None, "")
+    assert found.poll.deployment.replaced_by == seen.get("later")
+    assert found.state == State.of(known)
+
+
+def test_or_ecs_has_got_another_deployment():
+    found = decided("good0 > fix2 | good0 > new1 | new1")
+    assert ending(found) == (Status.SUPERSEDED, Phase.SUPERSEDED, DeploymentDecision.FAILED)
+
+
+@pytest.mark.parametrize("text", ["good0 | good0 | good0 > new1", "good0 | good0 | new1"])
+def test_a_rollback_that_ecs_does_not_make_is_held_after_a_minute(text):
+    def meaning(since):
+        return decided(text, turned(foreign=True), memory={"progress_at": since}).poll.meaning
+
+    assert (meaning(941.0), meaning(940.0).cause) == (WAIT, "ECS has not rolled back s2")
+
+
+def test_a_bad_deployment_that_has_no_task_yet_holds_the_next_one_too():
+    found = decided("new1 | new1 | good0 > fix2", three("new1 new1", bad=("fix2",)))
+    assert found.poll.meaning.cause == "ECS has not rolled back s2"
+
+
+STRAGGLES = "good0 | good0 | good0 > new9"
+TWINS = "good0 > new9 | good0 | good0 new9 > new9"
+
+
+@pytest.mark.parametrize(
+    ("text", "known", "limits", "memory", "sends"),
+    [
+        (STRAGGLES, turned(), STATIC, {"rolled_back_at": 970.0}, True),
+        (STRAGGLES, turned(), STATIC, {"rolled_back_at": 971.0}, False),
+        (STRAGGLES, turned(), STATIC, {"began": 971.0}, False),
+        (STRAGGLES, turned(foreign=True), STATIC, {}, False),
+        (STRAGGLES, turned(foreign=True), replace(STATIC, roll_back_others=True), {}, True),
+        (STRAGGLES, turned(foreign=True, ended_by=EndedBy.REQUEST), STATIC, {}, True),
+        (TWINS, turned(), STATIC, {"rolled_back_at": 995.0}, True),
+        (TWINS, turned(), MANAGED, {"rolled_back_at": 995.0}, False),
+    ],
+)
+def test_a_service_that_gets_the_bad_version_late_is_sent_back_too(
+    text, known, limits, memory, sends
+):
+    found = decided(text, known, limits, memory=memory)
+    assert found.rolls_back is sends
+    assert not sends or (found.poll.memory.rolled_back_at, found.poll.memory.progress_at) == (
+        1000,
+        1000,
+    )
+
+
+def test_our_pinned_revision_gets_its_tags_back_before_any_node_is_replaced():
+    known = three("pin2 new1", foreign=True)
+    state = replace(State.of(known), pins=each(target, "pin1"))
+    found = decided("pin1 > pin2 | good0 > new1 | good0", known, seen={"state": state})
+    assert (found.unpins, found.move.step) == (("s0",), None)
+    assert found.poll.memory.targets == each(target, "- new1")
+    assert found.poll.waits_for == "s0 must get the image that the tag names now."
+
+
+def test_an_execution_takes_the_tasks_from_its_cache_only_while_it_waits():
+    found, seen = decided(ONE, n2=DOWN), observation(ONE)
+    seen = replace(seen, state=found.state)
+    assert found.only_waits(seen)
+    others = (
+        replace(found, rolls_back=True),
+        replace(found, unpins=("s0",)),
+        replace(found, check=seen.facts.leader),
+        replace(found, ask=TRAFFIC),
+        replace(found, move=replace(found.move, compare=True)),
+        replace(found, move=decided(ONE).move),
+        replace(found, poll=replace(found.poll, meaning=BAD)),
+        replace(found, poll=replace(found.poll, memory=replace(found.poll.memory, fault=BAD))),
+        replace(found, state=State()),
+    )
+    assert not any(one.only_waits(seen) for one in others)
+
+
+# Without an execution
+
+
+def alone(text, known=None, since=900.0, missing=(), **keys):
+    seen = replace(observation(text, known, **{"desired": 3} | keys), missing=missing)
+    last = Poll.without_execution(900.0)
+    memory = replace(verdict.remember_cluster(last, seen), steady_since=since)
+    found = decide(seen, replace(last, memory=memory), MANAGED)
+    assert (found.state, found.poll.phase, found.poll.deployment) == (
+        seen.state,
+        Phase.ENDED,
+        last.deployment,
+    )
+    return step(found)
+
+
+HELD = record(status=Status.HELD, held_at=("new1",), bad=("new1",))
+
+
+def test_without_an_execution_no_node_is_replaced():
+    assert alone(SWAP, n3=OUTSIDE) is alone(SWAP, record(), n3=OUTSIDE) is Rule.NOT_FOLLOWED
+    assert alone(SWAP, HELD, n3=OUTSIDE) is Rule.HELD
+    assert alone("good0 good0 good0", missing=("s1",)) is Rule.SERVICE_MISSING
+    assert alone("good0 good0 good0", missing=("s1",), n2=DOWN) is Rule.SERVICE_MISSING
+    assert step(decided(BEGUN, seen={"state": State()})) is Rule.NOT_FOLLOWED
+    assert alone("good0 good0 good0", since=999.0) is Rule.STABILISING
+    assert alone("good0 good0 good0 good0", n3=UNLOCKED) == "remove n3"
+
+
+def test_a_bad_version_repairs_the_cluster_only_once_it_is_the_last_one():
+    assert alone("good0 good0 new1 > new1", HELD, n2=OUTSIDE) is Rule.HELD
+    assert alone("new1 new1 new1", HELD, n2=OUTSIDE) == "admit n2"
+    ended = replace(HELD, status=Status.ROLLED_BACK)
+    assert alone("good0 good0 new1 > new1", ended, n2=OUTSIDE) == "admit n2"
+
+
+@pytest.mark.parametrize(("listed", "tasks"), [(SWAP, "new1 new1 new1"), ("new1 new1 new1", SWAP)])
+def test_ecs_may_show_a_deployment_by_its_counts_or_by_its_tasks(listed, tasks):
+    seen = replace(observation(tasks, desired=3, n3=OUTSIDE), services=observation(listed).services)
+    assert decide(seen, Poll.without_execution(900.0), MANAGED).poll.rule is Rule.NOT_FOLLOWED
