@@ -9,8 +9,12 @@ ROOT = Path(__file__).resolve().parent.parent
 CACHE = ROOT / ".cache" / "mutants"
 SURVIVORS = ROOT / "mutation" / "survivors.toml"
 
-MUTATED = tuple(f"quorumshift/domain/{name}" for name in ("cluster", "handover", "recovery"))
-"""What decides about votes: there a change that no test notices may cost the quorum."""
+MUTATED = (
+    *(f"quorumshift/domain/{name}" for name in ("cluster", "handover", "recovery")),
+    "quorumshift/guard/decisions",
+)
+"""What decides about votes and versions: there a change that no test notices may cost the
+quorum."""
 PRODUCT = ("quorumshift", "tasks", "workflows")
 
 
@@ -24,6 +28,7 @@ class _Tests:
 TESTS = _Tests(
     taken=(
         "tests/domain",
+        "tests/guard",
         "tests/usecases",
         "tests/tasks",
         "tests/report",

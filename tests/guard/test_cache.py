@@ -1,0 +1,104 @@
+"""What an execution keeps between its polls."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.marks import StopRequest
+from quorumshift.domain.deployment.poll import assess_deployment
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.domain.rules import Phase
+from quorumshift.guard.decisions.cache import Cache
+from quorumshift.guard.decisions.identity import Identity
+from quorumshift.guard.decisions.memory import Poll, last_cache
+from quorumshift.guard.decisions.record import Status
+from quorumshift.guard.decisions.state import State
+from tests.guard.situations import record, services
+
+EMPTY = Cache(record(), Identity())
+TASKS = {"s0": ("a",), "s1": ("b",)}
+LISTED = EMPTY.after_listing(services("good0 | good0"), TASKS, 1000.0)
+
+
+def test_the_tasks_of_a_service_are_kept_for_two_minutes_unless_its_counts_change():
+    same, changed = services("good0 | good0"), services("good0 | good0 > new1")
+    assert [LISTED.unchanged(same, now) for now in (1119.0, 1120.0)] == [TASKS, {}]
+    assert LISTED.unchanged(changed, 1001.0) == {"s0": ("a",)}
+    assert EMPTY.unchanged(same, 1.0) == {}
+
+
+@pytest.mark.parametrize(
+    ("text", "now", "changed_at", "listed_at"),
+    [
+        ("good0 | good0", 1100.0, 1000.0, 1000.0),
+        ("good0 | good0", 1200.0, 1000.0, 1200.0),
+        ("good0 | new1", 1100.0, 1100.0, 1000.0),
+        ("new1 | new1", 1100.0, 1100.0, 1100.0),
+    ],
+)
+def test_a_listing_that_took_from_the_cache_does_not_renew_it(text, now, changed_at, listed_at):
+    found = LISTED.after_listing(services(text), TASKS, now)
+    assert (found.changed_at, found.listed_at) == (changed_at, listed_at)
+
+
+def test_without_the_table_it_goes_by_its_own_record():
+    assert EMPTY.over(None) == EMPTY.over(State(serial=3)) == State.of(record())
+
+
+@pytest.mark.parametrize(
+    ("ours", "stored", "unsaved", "wins"),
+    [
+        (Status.RUNNING, record(), True, True),
+        (Status.RUNNING, record(), False, False),
+        (Status.RUNNING, record(id="r-2"), True, False),
+        (Status.RUNNING, record(status=Status.HELD), True, False),
+        (Status.ROLLED_BACK, record(status=Status.ROLLING_BACK), True, True),
+    ],
+)
+def test_what_the_table_lacks_is_added_unless_somebody_has_ended_it(ours, stored, unsaved, wins):
+    cache = Cache(record(status=ours, message="ours"), Identity())
+    cache = replace(cache, unsaved=True) if unsaved else cache
+    assert cache.over(State(stored, serial=3)) == State(cache.record if wins else stored, serial=3)
+
+
+def test_the_newest_cache_of_an_execution_is_that_of_its_last_state():
+    def of(name):
+        return {"cache": to_json(replace(EMPTY, record=record(message=name)))}
+
+    data = {name: of(name) for name in ("deployment", "observation", "stop")}
+    assert last_cache({**data, "rollback": {"poll": of("back")}}).record.message == "back"
+    assert last_cache({**data, "stop": {}}).record.message == "observation"
+    assert last_cache(data).record.message == "stop"
+    assert last_cache({"deployment": of("first")}).record.message == "first"
+    assert last_cache({}) is None
+    first = Poll.without_execution(5.0)
+    assert first.taking({}) == first
+    assert first.taking(of("taken")).cache.record.message == "taken"
+
+
+def test_a_first_poll_has_waited_for_nothing():
+    first = Poll.first("r-1", 5.0, 60, Phase.BAKING)
+    assert (first.at, first.waited, first.deadline, first.phase) == (5.0, 0, 60, Phase.BAKING)
+    assert (first.memory.began, first.memory.steady_since, first.memory.progress_at) == (5, 5, 5)
+    assert (first.waits_for, first.health) == ("", "")
+    assert Poll.without_execution(5.0) == Poll.first("", 5.0, 0, Phase.ENDED)
+
+
+@pytest.mark.parametrize(
+    ("known", "asked", "error"),
+    [
+        (record(status=Status.SUPERSEDED, message="r-2"), False, "ReplacedByAnother: a later"),
+        (record(status=Status.ROLLING_BACK, ended_by=EndedBy.ENGINE), True, "StoppedByRequest"),
+        (record(status=Status.ROLLING_BACK, ended_by=EndedBy.ENGINE), False, "RolloutFailed"),
+        (record(status=Status.ROLLING_BACK, ended_by=EndedBy.ALARM), True, "AlarmRang"),
+    ],
+)
+def test_why_it_has_ended(known, asked, error):
+    checks = (StopRequest("kim", "").record,) * asked
+    poll = replace(Poll.without_execution(5.0), deployment=known.deployment(), checks=checks)
+    found = assess_deployment(poll, Policy())
+    assert f"{found.error}: {found.cause}".startswith(error)
+    assert found.advice.endswith(".")
+    assert "target group" not in found.advice

@@ -1,0 +1,144 @@
+"""Which steps wait for a comparison of the copies, and what a difference does to them."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.copies import Agreement, Comparison
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.rules import Due, DueNode, Rule
+from quorumshift.guard.decisions.copies import Compared, checked, current
+from quorumshift.guard.decisions.nodes import Move
+from tests.domain.handover.model.worlds import ETCD
+from tests.guard.observations import DOWN, OUTSIDE, observation
+
+TEXT = "good0 good0 good0 new1 > new1"
+AGREE, UNKNOWN = Comparison(Agreement.AGREE, "keys"), Comparison(Agreement.UNKNOWN, "no answer")
+
+
+def odd(*addresses, spare=None, majority=True):
+    spare = addresses if spare is None else spare
+    return Comparison(Agreement.DIFFER, "keys", odd=addresses, majority=majority, spare=spare)
+
+
+def facts(**keys):
+    return observation(TEXT, **{"n3": OUTSIDE} | keys).facts
+
+
+def test_the_members_that_were_ever_odd_are_remembered():
+    last = None
+    for result in (odd("n0"), odd("n1"), odd("n2")):
+        last = Compared.after(last, result, facts(), 1.0)
+    assert (last.odd, last.odd_before) == ({"id-n2"}, {"id-n0", "id-n1"})
+
+
+@pytest.mark.parametrize(
+    ("result", "age", "keys", "counts"),
+    [
+        (AGREE, 30, {}, True),
+        (AGREE, 31, {}, False),
+        (UNKNOWN, 3, {}, True),
+        (UNKNOWN, 4, {}, False),
+        (AGREE, 0, {"n2": DOWN}, True),
+        (odd("n1"), 0, {"n2": DOWN}, False),
+        (AGREE, 0, {"n3": {}}, False),
+        (AGREE, 0, {"n2": {"task": "another"}}, False),
+    ],
+)
+def test_a_comparison_counts_for_a_while_and_for_its_voters(result, age, keys, counts):
+    last = Compared.after(None, result, facts(), 1000.0 - age)
+    assert current(last, facts(**keys)) == (result if counts else None)
+
+
+def test_a_voter_without_a_task_is_known_by_its_address():
+    assert "n2" in Compared.after(None, AGREE, facts(n2={"task": None}), 0.0).tasks
+
+
+def after(step, result=None, *, due="n1", rule=None, shared=False, undo=False, unproven="", **keys):
+    """The step, or the rule that holds it. ``unproven``: the tasks of a bad version."""
+    seen = observation(TEXT, **{"n3": OUTSIDE} | keys)
+    kind, _, address = step.partition(" ")
+    nodes = (DueNode(due, Due.OUTDATED, rule), DueNode("n2", Due.OUTDATED, None)) if due else ()
+    given = Step(StepKind(kind), address, None, None, "Why.") if step else None
+    each = [replace(one, unproven=frozenset(unproven.split())) for one in seen.tasks] * 2
+    each[0] = seen.tasks[0]
+    last = result and Compared.after(None, result, seen.facts, 1000.0)
+    move = checked(Move("", given, shared, due=nodes), seen.facts, each, last, undo=undo)
+    assert move.due == nodes
+    if move.step:
+        assert (move.step.reason == "Why. " + AGREE.sentence) == (
+            result is AGREE and kind == "remove"
+        )
+        return f"{move.step.kind} {move.step.address}"
+    return "compare" if move.compare else move.rule
+
+
+@pytest.mark.parametrize("step", ["remove n1", "release n1", "end n1", "admit n3", "transfer n1"])
+def test_a_step_that_gives_up_a_copy_or_spreads_one_waits_for_a_comparison(step):
+    assert after(step) == "compare"
+
+
+@pytest.mark.parametrize(
+    ("step", "keys"),
+    [
+        ("", {}),
+        ("lock n1", {}),
+        ("admit n9", {}),
+        ("remove n1", {"n1": DOWN}),
+        ("remove n1", {"n1": {"task": None}}),
+        ("remove n1", {"n0": {"task": None}}),
+        ("remove n1", {"undo": True}),
+        ("remove n1", {"shared": True}),
+        ("remove n1", {"cluster": {"membership": Membership.UNKNOWN}}),
+    ],
+)
+def test_no_other_does(step, keys):
+    assert after(step, **keys) == (step or None)
+
+
+@pytest.mark.parametrize(
+    ("step", "result", "keys", "follows"),
+    [
+        ("remove n1", AGREE, {}, "remove n1"),
+        ("admit n3", AGREE, {}, "admit n3"),
+        ("remove n1", odd("n1"), {}, "remove n1"),
+        ("remove n1", odd("n2"), {"due": "n2"}, Rule.COPIES_DIFFER),
+        ("admit n3", odd("n2"), {}, Rule.COPIES_DIFFER),
+        ("admit n3", UNKNOWN, {}, Rule.COPIES_UNKNOWN),
+        ("admit n3", UNKNOWN, {"n1": DOWN}, "admit n3"),
+        ("admit n3", UNKNOWN, {"rule": Rule.BAKING}, "admit n3"),
+        ("admit n3", UNKNOWN, {"due": ""}, "admit n3"),
+        ("remove n1", UNKNOWN, {"unproven": "s0/good0/1"}, "remove n1"),
+        ("remove n1", odd("n2"), {"unproven": "s0/good0/1"}, Rule.COPIES_DIFFER),
+        ("remove n3", UNKNOWN, {"unproven": "s0/new1/3", "n3": {}}, Rule.COPIES_UNKNOWN),
+    ],
+)
+def test_a_copy_is_given_up_only_if_the_others_have_its_data(step, result, keys, follows):
+    assert after(step, result, **keys) == follows
+
+
+@pytest.mark.parametrize(
+    ("step", "result", "keys", "follows"),
+    [
+        ("admit n3", odd("n0"), {}, "transfer n1"),
+        ("admit n3", odd("n0", "n1"), {}, "transfer n2"),
+        ("transfer n1", odd("n1"), {}, "transfer n2"),
+        ("transfer n1", odd("n0"), {}, "transfer n1"),
+        ("remove n0", odd("n0"), {}, "remove n0"),
+        ("admit n3", odd("n0", majority=False), {}, "admit n3"),
+        ("transfer n1", odd("n1", "n2"), {}, Rule.COPIES_DIFFER),
+        (
+            "admit n3",
+            odd("n0"),
+            {"can": replace(ETCD, leadership_transfer=False)},
+            Rule.COPIES_DIFFER,
+        ),
+    ],
+)
+def test_a_copy_that_is_known_to_be_wrong_must_not_lead(step, result, keys, follows):
+    assert after(step, result, due="", **keys) == follows
+
+
+def test_also_if_it_is_the_one_that_goes_next():
+    assert after("admit n3", odd("n0"), due="n0") == "transfer n1"

@@ -1,0 +1,424 @@
+"""What each event does to a deployment that has begun. ``test_life.py`` has the main ways."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.guard.decisions.events import (
+    AtRest,
+    Completed,
+    Condemned,
+    Observed,
+    Orphaned,
+    Stopped,
+    Straggling,
+    Stuck,
+    Unwatched,
+    Updated,
+)
+from quorumshift.guard.decisions.life import advance
+from quorumshift.guard.decisions.record import Status
+from quorumshift.guard.decisions.versions import MINOR, OneWay
+from quorumshift.guard.decisions.watch import Watch
+from tests.guard.situations import each, record, situation, target, version
+from tests.guard.test_rules import facts
+from tests.guard.test_state import FAILED, state
+
+RUNNING, SUCCEEDED, ROLLING_BACK, ROLLED_BACK, HELD, SUPERSEDED = Status
+OBSERVED, CRASHED = Observed("r-1"), Condemned("r-1", "it crashed.")
+URGENT = replace(CRASHED, urgent=True)
+MIXED = "good0 new1 > new1"
+RESTORING = {"foreign": True, "ungated": True}
+AT_START = {"static": True, "one_way": OneWay(("etcd",), MINOR, at_first_start=True)}
+AT_END = {"static": True, "one_way": OneWay(("etcd",), MINOR, at_first_start=False)}
+
+
+def outcome(last, event, text, pins="", **keys):
+    known = replace(state(pins=pins), record=last, good=last.versions)
+    return advance(known, event, situation(text, **keys))
+
+
+def after(last, event, text, **keys):
+    return outcome(last, event, text, **keys).state.record
+
+
+def two(targets="new1 new1", **fields):
+    return record(targets, "good0 good0", **fields)
+
+
+def on_hold(text="new1", **fields):
+    return record(text, status=HELD, held_at=tuple(text.split()), **fields)
+
+
+def turned(targets="new1", **fields):
+    return record(targets, **{"status": ROLLING_BACK, "bad": ("new1",), "tried": "new1"} | fields)
+
+
+# What its tasks show
+
+
+def test_our_updates_are_noted():
+    found = after(two("new1"), Updated("r-1", each(target, "- new2")), "good0 | good0")
+    assert (found.targets, found.back) == (each(target, "new1 new2"), {})
+    back = Updated("r-1", each(target, "- pin3"), back=True)
+    found = after(two(back="good0"), back, "good0 | good0")
+    assert (found.targets, found.back) == (each(target, "new1 new1"), each(target, "good0 pin3"))
+    assert found.before == {"s0": "arn/app:1", "s1": "arn/app:5"}
+
+
+@pytest.mark.parametrize(
+    ("last", "text", "tried"),
+    [
+        (record(), "good0 > new1", version("new1", pulled=False)),
+        (record(tried="new1"), "good0 > new1", version("new1")),
+        (record(tried="new0"), "good0 > new1", version("new1", pulled=False)),
+        (replace(record(), tried={"s0": version("new1", pulled=False)}), MIXED, version("new1")),
+        (record(), "good0", None),
+        (record(""), MIXED, None),
+        (record(**RESTORING), MIXED, None),
+        (record(status=SUCCEEDED), MIXED, None),
+    ],
+)
+def test_it_remembers_what_its_targets_have_pulled(last, text, tried):
+    assert after(last, Unwatched(), text).tried.get("s0") == tried
+
+
+def test_also_behind_a_service_that_is_no_target_and_of_one_that_comes_late():
+    assert after(two("- new1"), Unwatched(), f"good0 | {MIXED}").tried == each(version, "- new1")
+    assert after(two(), OBSERVED, f"{MIXED} | {MIXED}").tried == each(version, "new1 new1")
+    assert after(two("new1"), OBSERVED, f"{MIXED} | {MIXED}").tried == each(version, "new1 new1")
+
+
+@pytest.mark.parametrize(
+    ("last", "text", "keys", "final", "converted"),
+    [
+        (record(), MIXED, {"static": True}, False, ""),
+        (record(), MIXED, AT_END, True, ""),
+        (record(), MIXED, AT_START, True, "s0"),
+        (record(), MIXED, AT_START | {"static": False}, True, ""),
+        (record(), "good0 new1:pending > new1", AT_START, True, ""),
+        (record(), "new1:pending new1:failed > new1", AT_START, True, "s0"),
+        (record(converted="s1"), MIXED, AT_START, True, "s1"),
+        (record("tuned1"), "tuned1", AT_START, False, ""),
+        (record(earlier="new0"), MIXED, AT_START, False, ""),
+        (record(irreversible=True), MIXED, {"static": True}, True, "s0"),
+        (record(irreversible=True), MIXED, {}, True, ""),
+        (record("copy1", irreversible=True), "copy1", {"static": True}, False, ""),
+    ],
+)
+def test_and_whether_that_goes_one_way(last, text, keys, final, converted):
+    found = after(last, Unwatched(), text, **keys)
+    assert (found.mark.irreversible, found.converted) == (final, converted)
+
+
+def test_a_disk_that_ends_with_its_task_is_not_converted():
+    at = situation("good0 > new1", **AT_START)
+    (service,) = at.services
+    service = replace(service, tasks=(), planned=replace(service.planned, keeps_data=False))
+    found = advance(
+        state(record=record(irreversible=True)), CRASHED, replace(at, services=[service])
+    )
+    assert found.state.record.converted == ""
+
+
+# What ECS and others do meanwhile
+
+
+def test_a_service_that_is_updated_late_is_taken_in_unless_it_is_bad():
+    text = "good0 > new1 | good0 > new2"
+    assert after(two("new1"), OBSERVED, text).targets == each(target, "new1 new2")
+    assert after(two("new1", foreign=True), OBSERVED, text).status is RUNNING
+    assert after(two("new1", bad=("new2",)), OBSERVED, text).targets == each(target, "new1")
+    assert after(two(""), OBSERVED, text).targets == each(target, "new1 new2")
+
+
+@pytest.mark.parametrize(
+    ("last", "text", "by"),
+    [
+        (two("", foreign=True), "good0 > new1 | good0 > new2", "new1"),
+        (two("", foreign=True), "good0 | good0", ""),
+        (two("good1", restarts="s0"), "good0 > good1 | good0 > new2 | good0 > fix3", "new2"),
+        (two("good1", restarts="s0"), "good0 > good1 | good0", ""),
+        (two(), "good0 > new1 | good0 > fix2", "fix2"),
+        (two("- new1"), "good0 | good0 > fix2", "fix2"),
+        (record("good1"), "good0 > good2", "good2"),
+        (record("copy1", tried="copy1"), "good0 > good2", "good2"),
+        (record(), "good0 > fix1", ""),  # ECS may not show ours yet
+        (on_hold(), "good0 > fix2", ""),
+    ],
+)
+def test_another_deployment_supersedes_it(last, text, by):
+    found = after(last, OBSERVED, text)
+    assert (found.status, found.message) == (
+        (SUPERSEDED, f"ecs-svc-{by}") if by else (last.status, "")
+    )
+
+
+@pytest.mark.parametrize(
+    ("last", "event", "text", "keys", "why"),
+    [
+        (record(), OBSERVED, "good0", {"now": 1059.0}, ""),
+        (record(), OBSERVED, "good0", {"now": 1060.0}, "by ECS or its owner"),
+        (record(began=0.0), OBSERVED, "good0", {"now": 159.0}, ""),
+        (record(), Observed("r-1", each(target, "new1")), "good0", {}, "by ECS or its owner"),
+        (record("fix2"), OBSERVED, "new1 fix2 > new1", {}, "by ECS or its owner"),
+        (record(), OBSERVED, "good0 > good2", {}, "by ECS or its owner"),
+        (record("moved1", tried="moved1"), OBSERVED, "good2", {}, "by ECS or its owner"),
+        (
+            record("copy1", tried="copy1"),
+            OBSERVED,
+            "copy1 > good2",
+            {"given_up": ["copy1"]},
+            "it broke",
+        ),
+    ],
+)
+def test_it_notices_that_ecs_or_the_owner_has_rolled_back(last, event, text, keys, why):
+    found = after(last, event, text, **keys)
+    expected = (ROLLING_BACK, EndedBy.ENGINE, f"the service s0 was rolled back: {why}")
+    running = (RUNNING, EndedBy.NOTHING, "")
+    assert (found.status, found.ended_by, found.message) == (expected if why else running)
+
+
+def test_a_fix_after_ecs_gave_up_is_no_rollback_nor_is_a_deployment_of_the_same_second():
+    assert after(record(), OBSERVED, "new1 > fix2", given_up=["new1"]).status is SUPERSEDED
+    assert after(record(), OBSERVED, "new1 > fix1").status is SUPERSEDED
+
+
+@pytest.mark.parametrize(
+    ("last", "text", "supersedes"),
+    [
+        (turned(), "good0 > fix2", True),
+        (turned(""), "good0 > fix2", False),
+        (turned(), "good0 > fix1", False),
+        (turned(bad=("fix2",)), "good0 > fix2", False),
+        (turned(), "new1 > good2", False),
+        (turned(back="good0"), "new1 > copy2", False),
+        (turned(back="fix2"), "good0 > fix2", False),
+        (turned(tried="moved1"), "good0 > good2", False),  # its tag may name either
+        (turned(), "good0 > new2", False),  # the tool has come to this service
+        (turned(back="good2"), "good2 new3 > new3", False),
+        (turned(back="good2"), "good2 newer3 > newer3", True),  # a fix under the same tag
+        (turned(back="good2", tried=""), "good2 new3 > new3", True),
+        (turned(back="good2"), "good2 newer2 > newer2", False),
+    ],
+)
+def test_only_another_version_supersedes_a_rollback(last, text, supersedes):
+    assert after(last, OBSERVED, text).status is (SUPERSEDED if supersedes else ROLLING_BACK)
+
+
+def test_or_whoever_asks_for_the_tag_of_our_pinned_revision():
+    assert after(turned(), OBSERVED, "pin2 > pin3", pins="pin2").message == "ecs-svc-pin3"
+
+
+def test_it_notes_which_services_are_back():
+    last = two(status=ROLLING_BACK, back="- good2", bad=("new1",))
+    found = after(last, OBSERVED, f"new1 > good0 | {MIXED}")
+    assert found.back == each(target, "good0 good2")
+
+
+# Roll back, or hold
+
+
+@pytest.mark.parametrize(
+    ("last", "event", "text", "others", "status"),
+    [
+        (record(), CRASHED, MIXED, False, ROLLING_BACK),
+        (record(foreign=True), CRASHED, MIXED, None, HELD),
+        (record(foreign=True), URGENT, MIXED, None, ROLLING_BACK),
+        (record(foreign=True), URGENT, MIXED, False, HELD),
+        (record(ungated=True), CRASHED, MIXED, True, HELD),
+        (record(ungated=True), URGENT, MIXED, True, ROLLING_BACK),
+        (record("good2", **RESTORING), URGENT, "new1 > good2", True, HELD),
+        (turned(ungated=True), CRASHED, MIXED, False, ROLLING_BACK),
+        (turned(foreign=True), CRASHED, MIXED, True, ROLLING_BACK),
+        (on_hold(), CRASHED, MIXED, True, HELD),
+        (on_hold(), URGENT, "good0 > fix2", True, HELD),
+        (record(), CRASHED, "good0 > fix2", True, SUPERSEDED),
+    ],
+)
+def test_a_bad_version_is_rolled_back_if_that_is_allowed_and_helps(
+    last, event, text, others, status
+):
+    found = outcome(last, event, text, roll_back_others=others)
+    assert (found.state.record.status, found.rolls_back) == (status, status is ROLLING_BACK)
+
+
+@pytest.mark.parametrize(("static", "status"), [(True, ROLLING_BACK), (False, HELD)])
+def test_twins_always_go_back(static, status):
+    text = f"{MIXED} | good0"
+    assert (
+        after(two("new1", ungated=True), CRASHED, text, static=static, desired=1).status is status
+    )
+    assert after(record(ungated=True), CRASHED, MIXED, static=static).status is HELD
+
+
+def test_the_record_says_who_has_ended_it_and_why():
+    def cause(found):
+        return found.ended_by, found.message
+
+    assert cause(after(record(), CRASHED, MIXED)) == (EndedBy.CHECK, "it crashed.")
+    assert cause(after(record(), Stopped("r-1"), MIXED)) == (EndedBy.REQUEST, "it was stopped")
+    assert after(turned(ended_by=EndedBy.REQUEST), CRASHED, MIXED).ended_by is EndedBy.REQUEST
+
+
+def test_the_owners_own_way_back_is_believed_and_not_replaced():
+    last = two(status=ROLLING_BACK, foreign=True, bad=("new1",), tried="moved1", back="- - good0")
+    found = outcome(last, CRASHED, f"moved1 > good2 | {MIXED} | good0")
+    assert (found.state.record.back, found.rolls_back) == (each(target, "good2 - good0"), False)
+    assert after(last, CRASHED, MIXED, image_gone="it is gone").status is HELD
+
+
+def test_a_rollback_marks_what_must_get_no_other_node():
+    last = two("new1 good2", tried="new1", back="good0 good2", bad=("new0",), image_gone=True)
+    found = outcome(last, Straggling("r-1"), "good0 > new1 | good2")
+    assert not found.rolls_back
+    found = outcome(last, Stopped("r-1"), "good0 > new1 | good2 | pin1 > newpin3", pins="- - pin1")
+    assert found.state.record.bad == ("new0", "new1", "newpin3")
+    assert (found.state.record.back, found.state.pins) == (each(target, "- good2"), {})
+    assert not found.state.record.image_gone
+
+
+def test_a_version_that_is_only_deployed_again_is_bad_too():
+    assert after(record("good1"), CRASHED, "good0 good1 > good1").bad == ("good1",)
+    assert after(two("new1 good1"), CRASHED, f"{MIXED} | good0 good1 > good1").bad == ("new1",)
+
+
+@pytest.mark.parametrize(
+    ("text", "converted"),
+    [
+        ("good0 > new1", ""),
+        ("good0:stopping > new1", "s0"),
+        ("good0 good0:stopping > new1", ""),
+        ("good0 new1:pending > new1", "s0"),
+        ("new1:unpulled new1:pending > new1", ""),
+    ],
+)
+def test_a_node_that_is_about_to_convert_its_volume_does_not_go_back(text, converted):
+    found = after(two("new1"), CRASHED, f"{text} | good0", **AT_START)
+    assert (found.converted, found.status) == (converted, HELD if converted else ROLLING_BACK)
+    assert not found.image_gone
+
+
+def test_a_hold_says_why_there_is_no_way_back():
+    found = after(record(), CRASHED, MIXED, image_gone="the image is gone")
+    assert found.message == "it crashed. It is not rolled back, because the image is gone"
+    assert found.image_gone
+    assert "the last old node has left" in after(record(final=True), CRASHED, "new1").message
+
+
+def test_a_stop_for_another_deployment_is_never_refused():
+    found = outcome(record(), Stopped("r-1", preempted=True), MIXED, image_gone="it is gone")
+    assert (found.refusal, found.state.record.status) == ("", HELD)
+
+
+@pytest.mark.parametrize(
+    ("last", "text", "frozen", "bad"),
+    [
+        (two(), "good0 > new1 | good0 > fix2", False, ("fix2", "new1")),
+        (two(), "good0 > new1 | good0 > fix2", True, ()),
+        (two(bad=("new1",)), "good0 > new1 | good0 > fix2", True, ("new1",)),
+        (two("good1 new2"), "good0 good1 > good1 | new2", False, ("good1",)),
+        (two("good1", **RESTORING), "new0 > good1 | good0", False, ()),
+    ],
+)
+def test_a_hold_marks_the_unfinished_deployments_as_bad(last, text, frozen, bad):
+    found = after(last, Stuck("r-1", "why", frozen=frozen), text)
+    assert (found.status, found.message, found.frozen, found.bad) == (HELD, "why", frozen, bad)
+    assert not after(record(), Stuck("r-1", "why"), MIXED).frozen
+    assert not after(record(foreign=True), CRASHED, MIXED).frozen
+
+
+def test_they_are_in_order_so_that_equal_holds_are_stored_alike():
+    names = [f"new{n}" for n in range(1, 10)]
+    text = " | ".join(f"good0 > {one}" for one in names)
+    assert after(record(), Stuck("r-1", "why"), text).bad == tuple(names)
+
+
+@pytest.mark.parametrize("event", [Completed("r-1"), Stuck("r-1", "why"), Orphaned("r-1")])
+def test_what_has_ended_stays_so(event):
+    last = on_hold(tried="new1")
+    assert after(last, event, MIXED) == last
+
+
+@pytest.mark.parametrize(
+    ("last", "keys", "text", "status"),
+    [
+        (record(), {"succeeded": True}, "new1", SUCCEEDED),
+        (record(), {}, "new1", SUPERSEDED),
+        (record(), {}, "good0", SUPERSEDED),
+        (record(), {"succeeded": True}, MIXED, ROLLING_BACK),
+        (two(), {"succeeded": True}, "new1 | fix2", SUPERSEDED),
+        (record(), {}, "new1 > fix2", SUPERSEDED),
+        (record("new1 new1"), {}, MIXED, SUPERSEDED),  # a service has gone
+        (record(), {"preempted": True}, MIXED, HELD),
+        (record(), {"preempted": True}, "new1", SUPERSEDED),
+        (turned(), {"succeeded": True}, "new1", SUPERSEDED),
+        (turned(), {}, MIXED, SUPERSEDED),
+        (turned(), {}, "new1 > good2", SUPERSEDED),
+        (turned(held_at=("new1",)), {}, "good0", SUPERSEDED),
+        (two(status=ROLLING_BACK), {}, "good0 | new1", SUPERSEDED),
+    ],
+)
+def test_a_deployment_whose_execution_has_ended(last, keys, text, status):
+    assert after(last, Orphaned("r-1", **keys), text).status is status
+
+
+def test_the_rollback_that_ecs_began_for_it_is_left_to_a_later_execution():
+    assert after(record(), Orphaned("r-1"), "new1 > good0").status is SUPERSEDED
+
+
+# The end, and afterwards
+
+
+def test_a_new_version_is_watched_for_half_an_hour():
+    found = outcome(record(final=True), Completed("r-1"), "new1 new1:stopping good0:stopping")
+    assert found.state.watch == Watch("r-1", 2800.0, irreversible=True, voters=("s0/new1/0",))
+
+
+@pytest.mark.parametrize(
+    ("last", "text"),
+    [
+        (record("copy1"), "copy1"),
+        (record("older1", earlier="older0"), "older1"),
+        (turned(), "new1"),
+    ],
+)
+def test_but_no_other(last, text):
+    assert outcome(last, Completed("r-1"), text).state.watch is None
+
+
+def test_a_pinned_version_that_has_become_good_is_ours():
+    found = outcome(record("pin1", foreign=True), Completed("r-1"), "pin1")
+    assert found.state.pins == each(target, "pin1")
+
+
+def test_a_failure_outlasts_the_watch():
+    for watch, left in ((FAILED, FAILED), (Watch("r-1", 2000.0), None)):
+        assert advance(state(watch=watch), Unwatched(), situation("good0")).state.watch == left
+
+
+@pytest.mark.parametrize(
+    ("last", "text", "steady", "good"),
+    [
+        (None, "copy1", False, "copy1"),
+        (None, "new1", True, "good0"),
+        (record(), "copy1", True, "good0"),
+        (on_hold(), "new1", True, "new1"),
+        (on_hold(), "new1", False, "good0"),
+        (on_hold(), "fix2", True, "good0"),
+        (on_hold(), MIXED, True, "good0"),
+    ],
+)
+def test_at_rest_a_held_version_that_runs_steadily_everywhere_becomes_good(
+    last, text, steady, good
+):
+    event = AtRest(facts(), steady=True) if steady else AtRest(facts())
+    assert advance(state(record=last), event, situation(text)).state.good == each(version, good)
+
+
+def test_at_rest_the_watch_goes_on():
+    known = state(watch=Watch("r-1", 2000.0, voters=("s0/good0/1",)))
+    found = advance(known, AtRest(facts()), situation("good0 good0:failed"))
+    assert found.state.watch.failure == "a task of s0 stopped: it exited"

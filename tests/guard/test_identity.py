@@ -1,0 +1,84 @@
+"""How the guarded cluster is told from another one."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.guard.decisions.identity import Identity, identity_of, recognised
+from tests.domain.handover.model.worlds import ETCD
+from tests.guard.observations import DOWN, LEARNS, observation, says
+
+THREE, MEMBERS = "good0 | good0 | good0", ("id-n0", "id-n1", "id-n2")
+KNOWN = Identity("c-1", MEMBERS, (0, 100))
+DECLARED = {"cluster": {"membership": Membership.DECLARED}}
+BY_TERM = {"can": replace(ETCD, index_restarts_each_term=True)}
+
+
+def test_a_healthy_cluster_has_an_id_its_voters_and_the_length_of_its_log():
+    facts = observation(THREE, n0=says(cluster="c-1", last_index=120)).facts
+    turned = replace(facts.observation, nodes=facts.observation.nodes[::-1])
+    assert identity_of(replace(facts, observation=turned)) == KNOWN
+    assert identity_of(observation(THREE, **BY_TERM).facts) == Identity(
+        members=MEMBERS, log=(7, 100)
+    )
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"n2": DOWN},
+        {"cluster": {"membership": Membership.UNKNOWN}},
+        {"cluster": {"unsupported": ("It is odd.",)}},
+        DECLARED,
+    ],
+)
+def test_no_other_is_remembered(keys):
+    assert identity_of(observation(THREE, **keys).facts) is None
+
+
+def why_not(known=KNOWN, text=THREE, *, static=False, **keys):
+    seen = observation(text, **keys)
+    return " ".join(recognised(seen.facts, known, seen.tasks if static else ()).unsupported)
+
+
+STRANGERS = replace(KNOWN, members=("id-x",))
+
+
+@pytest.mark.parametrize(
+    ("known", "keys", "why"),
+    [
+        (KNOWN, {"n0": says(cluster="c-1")}, ""),
+        (KNOWN, {"n0": says(cluster="c-2")}, "its id is c-2, not c-1"),
+        (KNOWN, {}, ""),
+        (replace(KNOWN, cluster=""), {"n0": says(cluster="c-2")}, ""),
+        (STRANGERS, {"n0": says(cluster="c-1")}, ""),
+        (STRANGERS, {}, "it has none of its members"),
+        (STRANGERS, {**DECLARED, "term": 0}, ""),
+        (STRANGERS, {"n0": DOWN}, ""),
+        (KNOWN, {"n0": says(last_index=1)}, "its log is shorter"),
+        (KNOWN, {"n0": says(last_index=0)}, ""),
+        (replace(KNOWN, log=(6, 500)), BY_TERM, ""),
+        (replace(KNOWN, log=(8, 1)), BY_TERM, "its log is shorter"),
+        (Identity(), {}, ""),
+    ],
+)
+def test_another_cluster_is_unsupported(known, keys, why):
+    found = why_not(known, **keys)
+    assert found.startswith(f"The cluster that n0 leads is not the guarded one: {why}") == bool(why)
+    assert bool(found) == bool(why)
+
+
+def test_so_are_static_twins_and_that_is_said_first():
+    odd = {"cluster": {"unsupported": ("It is odd.",)}}
+    found = why_not(STRANGERS, "good0 new1 > new1 | good0", static=True, desired=1, **odd)
+    assert found.startswith("ECS has started a twin beside the task of s0")
+    assert found.endswith("keeps them. It is odd.")
+
+
+def test_and_a_static_member_that_never_votes():
+    observer = {**LEARNS, **says(learns=True)}
+    assert "Leave its service s2 out" in why_not(static=True, n2=observer)
+    for other in (LEARNS, LEARNS | DOWN, says(learns=True)):
+        assert why_not(static=True, n2=other) == ""
+    assert why_not(n2=observer) == ""

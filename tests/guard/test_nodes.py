@@ -1,0 +1,652 @@
+"""The next step for the nodes, case by case. The model check has every moment of a deployment;
+this has the choices that are all safe, and the words. n0 leads unless a case names another."""
+
+import math
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Colour, Membership, Replacement
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.rules import Due, Gate, Rule
+from quorumshift.guard.decisions import nodes
+from quorumshift.guard.decisions.nodes import health_text, next_move
+from tests.domain.handover.model.worlds import ETCD
+from tests.guard.observations import (
+    DEAD,
+    DOWN,
+    LATER,
+    LEARNS,
+    OUTSIDE,
+    UNLOCKED,
+    observation,
+    says,
+)
+
+STEADY, OLD = "good0 good0 good0", "good0 good0 good0 > new1"
+SWAP, SPARES = "good0 good0 good0 new1 > new1", "good0 good0 good0 new1 new1 > new1"
+EACH, EACH_STEADY = "good0 > new1 | good0 > new1 | good0 > new1", "good0 | good0 | good0"
+AUTOMATIC = replace(ETCD, automatic_promotion=True, learners_at_a_time=0)
+NO_TRANSFER = replace(ETCD, leadership_transfer=False)
+VOTES_AT_ONCE = replace(ETCD, learners_at_a_time=0, joins_need_every_voter=False)
+BAKING, HELD = Gate(Rule.BAKING, "It bakes."), Gate(Rule.HELD, "It is held.")
+STABILISING = Gate(Rule.STABILISING, "")
+LAGS, PINNED = says(complaint="lags"), {"foreign_until": LATER}
+STARTING = OUTSIDE | {"ready": False}
+DECLARED = {"managed": False, "cluster": {"membership": Membership.DECLARED}}
+STATIC = {"managed": False}
+ODD = {"cluster": {"unsupported": ("It is odd.",)}}
+STOPPING = {"task": None, "stopping": True, "locked_until": None}
+
+
+def moved(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **keys):
+    """``service``: fields of each service, or by its name. Tasks are named by their addresses."""
+    desired = 1 if "|" in text else 3
+    seen = observation(text, **{"desired": desired} | keys)
+    tasks = {task.address: task.arn for one in seen.services for task in one.tasks}
+
+    def changed(one):
+        given = (service or {}).get(one.name, service or {})
+        fields = {key: value for key, value in given.items() if not key[-1].isdigit()}
+        if "unproven" in fields:
+            fields["unproven"] = frozenset(tasks[at] for at in fields["unproven"].split())
+        if "due" in fields:
+            fields["due"] = {tasks[at]: why for at, why in fields["due"].items()}
+        return replace(one, **fields)
+
+    each, proving = list(map(changed, seen.tasks)), [tasks[one] for one in proving]
+    return next_move(seen.facts, each, gate, managed=managed, odd=odd, proving=proving)
+
+
+def step(*arguments, **keys):
+    """The step, or else what is awaited."""
+    move = moved(*arguments, **keys)
+    return f"{move.step.kind} {move.step.address}" if move.step else move.reason
+
+
+def order(*arguments, **keys):
+    return " ".join(one.address for one in moved(*arguments, **keys).due)
+
+
+def rule(*arguments, **keys):
+    return moved(*arguments, **keys).due[0].rule
+
+
+def flags(*arguments, **keys):
+    move = moved(*arguments, **keys)
+    return " ".join(
+        n for n in ("shared", "at_rest", "whole", "pending", "compare") if getattr(move, n)
+    )
+
+
+def health(text, **keys):
+    seen = observation(text, **keys)
+    return health_text(seen.facts, seen.tasks)
+
+
+def test_the_health_in_words():
+    assert health(STEADY) == "3 of 3 voters are healthy: tolerance is 1."
+    assert health(STEADY, desired=5) == "3 of 5 voters are healthy: tolerance is 1."
+    assert health(STEADY, n1=LAGS, n2=LAGS).startswith("1 of 3 voters are healthy: tolerance is 0.")
+    assert health(STEADY, n2=DOWN).endswith("tolerance is 0. n2 does not answer.")
+    assert health(EACH, n2=DOWN).endswith("tolerance is 0. s2 (n2) is down.")
+    assert health("good0 good0 good0 | good0:failed").endswith("tolerance is 1. s1 is down.")
+    assert health("good0 good0 good0 | good0 good0", n3=DOWN, n4=DOWN).endswith("s1 (n3) is down.")
+    assert "It is odd" in health(STEADY, **ODD)
+    assert "there is no quorum" in health(STEADY, n0=DOWN, n1=DOWN, n2=DOWN)
+    assert "ready" in health(STEADY, cluster=DECLARED["cluster"])
+
+
+def test_those_that_are_down_are_named_in_order():
+    seen = observation(f"{STEADY} {STEADY}", n4=DOWN, n5=DOWN)
+    turned = dict(reversed(seen.facts.health.complaints.items()))
+    facts = replace(seen.facts, health=replace(seen.facts.health, complaints=turned))
+    assert health_text(facts, seen.tasks).endswith("n4 does not answer and n5 does not answer.")
+    assert next_move(facts, seen.tasks, None, managed=False).reason.startswith("n4 ")
+
+
+# Who is due, and in which order
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "due"),
+    [
+        (STEADY, {}, {}),
+        (OLD, {"n1": DOWN}, {"n0": Due.OUTDATED, "n1": Due.UNHEALTHY, "n2": Due.OUTDATED}),
+        ("good0 new1 new1 > new1", {"n0": DOWN, "n1": DOWN}, {"n0": Due.OUTDATED}),
+        (
+            "good0 new1 new1 > new1",
+            {"service": {"due": {"n0": Due.DRAINING}}},
+            {"n0": Due.DRAINING},
+        ),
+        ("new1 new1 good0 new1 > new1", {"n2": OUTSIDE}, {}),
+        ("new1 new1 good0 > new1", {"n2": OUTSIDE, **STATIC}, {"n2": Due.UNHEALTHY}),
+        (f"{STEADY} good0", {}, {"n3": Due.SURPLUS}),
+        (f"{STEADY} good0", STATIC, {}),
+        (f"{STEADY} good0", {"n1": {"leaving": True}}, {"n1": Due.ASKED_FOR}),
+        (f"{STEADY} good0", {"n1": {"other_cluster": "is elsewhere"}}, {"n1": Due.SURPLUS}),
+        (f"{STEADY} good0", {"desired": 4, "policy": Policy(voters="odd")}, {"n3": Due.SURPLUS}),
+        (f"{STEADY} good0", {"desired": 4, "cluster": {"wanted_voters": 3}}, {"n3": Due.SURPLUS}),
+        (
+            f"{STEADY} good0",
+            {"desired": 4, "cluster": {"replacement": Replacement("1", 3, 0)}},
+            {"n3": Due.SURPLUS},
+        ),
+        (STEADY, {"desired": 1}, {}),
+        ("good0 good0 | good0 | good0", {}, {"n1": Due.SURPLUS}),
+        (EACH_STEADY, {"desired": 0}, {}),
+        ("good0 good0 | good0 good0", {"desired": 2}, {}),
+        ("good0 good0 | good0 | good0 > new1", {}, {"n3": Due.OUTDATED}),
+    ],
+)
+def test_why_a_node_is_due(text, keys, due):
+    assert {one.address: one.due for one in moved(text, **keys).due} == due
+
+
+FIVE = "good0 good0 good0 good0 good0 > new1"
+
+
+@pytest.mark.parametrize(
+    ("keys", "turns"),
+    [
+        ({}, "n1 n2 n3 n4 n0"),
+        ({"n1": PINNED}, "n2 n3 n4 n0 n1"),
+        ({"n3": LAGS, "n4": DOWN}, "n4 n3 n1 n2 n0"),
+        ({"n3": UNLOCKED}, "n3 n1 n2 n4 n0"),
+        ({"n0": says(damaged=("id-n4",)), "odd": ["id-n3"]}, "n4 n3 n1 n2 n0"),
+        ({"service": {"unproven": "n0", "due": {"n4": Due.DRAINING}}}, "n0 n4 n1 n2 n3"),
+        ({"n1": says(cannot_leave=True)}, "n2 n3 n4 n0 n1"),
+        (
+            {"n3": {"instance": "i-1"}, "n4": {"instance": "i-1"}, "n1": {"instance": "i-2"}},
+            "n3 n4 n1 n2 n0",
+        ),
+        ({"n1": {"zone": "a"}}, "n2 n3 n4 n0 n1"),
+    ],
+)
+def test_the_order_of_the_turns(keys, turns):
+    assert order(FIVE, desired=5, **keys) == turns
+
+
+ZONES = {"n0": {"zone": "a"}, "n1": {"zone": "b"}, "n2": {"zone": "c"}}
+
+
+def test_a_new_voter_takes_the_place_of_the_old_one_in_its_zone_or_on_its_instance():
+    assert order(SWAP, **ZONES, n3=OUTSIDE | {"zone": "c"}) == "n2 n1 n0"
+    assert (
+        order(SPARES, **ZONES, n3=OUTSIDE | {"zone": "b"}, n4=LEARNS | {"zone": "c"}) == "n2 n1 n0"
+    )
+    assert order(SPARES, **ZONES, n3={"zone": "d"}, n4=OUTSIDE | {"zone": "c"}) == "n1 n2 n0"
+    assert order(SWAP, n2={"instance": "i-1"}, n3=LEARNS | {"instance": "i-1"}) == "n2 n1 n0"
+
+
+def test_a_service_whose_swap_has_begun_goes_on_and_a_bad_one_goes_last():
+    text = "good0 > new1 | good0 > new1 | good0 new1 > new1"
+    assert order(text) == order(text, n3=LEARNS) == "n2 n1 n0"
+    assert (
+        order(text, n3=OUTSIDE)
+        == order(text.replace("good0 new1", "good0 good0"), n3=LEARNS)
+        == "n1 n2 n0"
+    )
+    assert order(EACH, service={"s1": {"may_retire": False}}) == "n2 n0 n1"
+
+
+# The rules
+
+
+@pytest.mark.parametrize(
+    ("text", "gate", "keys", "holds"),
+    [
+        (SWAP, None, {"n3": OUTSIDE}, None),
+        (SWAP, None, {}, None),
+        (SWAP, BAKING, {"n3": OUTSIDE}, Rule.BAKING),
+        (SWAP, BAKING, {"n3": LEARNS}, None),
+        (SWAP, BAKING, {}, None),
+        (SWAP, HELD, {}, Rule.HELD),
+        (SWAP, BAKING, {"can": AUTOMATIC}, Rule.BAKING),
+        (SWAP, BAKING, {"desired": 4, "cluster": {"wanted_voters": 3}, **STATIC}, Rule.BAKING),
+        (OLD, STABILISING, {}, Rule.STABILISING),
+        ("good0 good0 new1 > new1", STABILISING, {"n2": DOWN}, Rule.ONE_AT_A_TIME),
+        ("good0 good0 new1 > new1", BAKING, {"n2": DOWN}, Rule.BAKING),
+        (SWAP, STABILISING, {"n3": DOWN, "service": {"may_retire": False}}, Rule.BAD_VERSION),
+        (OLD, None, {}, Rule.SUCCESSOR_NOT_READY),
+        ("good0 good0 good0 good0 > new1", None, {"desired": 5}, Rule.ONE_AT_A_TIME),
+        ("good0 good0 good0 good0:failed > new1", None, {"n3": DEAD}, Rule.ONE_AT_A_TIME),
+        (
+            "good0 > new1 | good0 new1 > new1 | good0:failed > new1",
+            None,
+            {"policy": Policy(voters="3")},
+            Rule.ONE_AT_A_TIME,
+        ),
+        ("good0 > new1 | good0 > new1 | > new1", None, STATIC, Rule.ONE_AT_A_TIME),
+        (EACH, None, {"n1": DOWN, **STATIC}, None),
+        (EACH, None, {"n1": LAGS, **STATIC}, None),
+        (OLD, None, {"desired": 2}, Rule.LOCKS_MISSING),
+        (SWAP, None, {"n2": UNLOCKED, "n3": UNLOCKED}, None),
+        (SWAP, None, {"n1": UNLOCKED, "n2": UNLOCKED, "n3": UNLOCKED}, Rule.LOCKS_MISSING),
+        (
+            EACH,
+            None,
+            {"cluster": {"incomplete": ("A stream lacks a replica.",)}, **STATIC},
+            Rule.QUORUM_NEEDS_IT,
+        ),
+        (EACH, None, {"n1": DOWN, "n2": LAGS, **STATIC}, None),
+        (EACH, None, {"n1": DOWN, "n0": says(damaged=("id-n2",)), **STATIC}, None),
+        (EACH, None, {"n2": says(no_room="is full"), **STATIC}, None),
+        (
+            "new1 | good0 > new1 | new1",
+            None,
+            {"n1": DOWN, "n2": says(no_room="is full"), **STATIC},
+            None,
+        ),
+        (EACH, None, ODD, Rule.CLUSTER_UNKNOWN),
+    ],
+)
+def test_which_rule_holds_the_first_node(text, gate, keys, holds):
+    assert rule(text, gate, **keys) is holds
+
+
+@pytest.mark.parametrize(
+    ("keys", "holds"),
+    [
+        ({}, None),
+        ({"n0": says(needed="has the only copy")}, Rule.QUORUM_NEEDS_IT),
+        ({"n1": DOWN}, None),
+        ({"n1": says(complaint="starts", needed="has the only copy")}, Rule.QUORUM_NEEDS_IT),
+        ({"n1": DOWN, "n2": DOWN}, Rule.QUORUM_NEEDS_IT),
+        ({"n1": DOWN, "n2": DOWN, "service": {"unproven": "n1 n2"}}, None),
+        ({"n1": DOWN, "n2": DOWN, "service": {"unproven": "n1"}}, Rule.QUORUM_NEEDS_IT),
+    ],
+)
+def test_a_declared_node_goes_only_while_the_others_are_ready(keys, holds):
+    assert rule(EACH, **DECLARED, **keys) is holds
+
+
+# The steps
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "next_step"),
+    [
+        (STEADY, {"n1": UNLOCKED}, "lock n1"),
+        (STEADY, {"n1": UNLOCKED, **ODD}, "lock n1"),
+        (STEADY, {"n1": UNLOCKED | DOWN}, "n1 does not answer."),
+        (EACH_STEADY, {"n2": UNLOCKED}, "lock n2"),
+        (SWAP, {"n1": UNLOCKED | LAGS, "n3": UNLOCKED}, "lock n3"),
+        ("new1 good0 good0 good0 > new1", {"n0": UNLOCKED, "n3": UNLOCKED}, "lock n3"),
+        (SWAP, {"n3": OUTSIDE | {"locked_until": LATER}}, "release n3"),
+        (
+            EACH_STEADY,
+            {"n2": OUTSIDE | {"locked_until": LATER}, **STATIC},
+            "2 of 3 voters are there.",
+        ),
+        (EACH, {"n1": UNLOCKED, **STATIC}, "ECS has not stopped n1 yet."),
+    ],
+)
+def test_every_voter_that_answers_is_locked_as_far_as_ecs_has_slots(text, keys, next_step):
+    assert step(text, **keys) == next_step
+
+
+def test_no_more_than_that():
+    found = moved(f"{STEADY} good0 good0", n3=UNLOCKED, n4=UNLOCKED, desired=2, **STATIC)
+    assert found.step is None
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "next_step"),
+    [
+        (EACH, {}, "release n1"),
+        ("good0 > new1", {"desired": 1, "term": 0, **DECLARED}, "release n0"),
+        (SWAP, {"can": NO_TRANSFER, "n3": UNLOCKED}, "remove n1"),
+        (EACH, {"n1": says(sole_copies=("orders",))}, "drain n1"),
+        ("good0 > new1 | good0 > new1 | new1", {"service": {"unproven": "n0"}}, "transfer n2"),
+        ("good0 > new1 | new1 | new1", {"can": NO_TRANSFER}, "release n0"),
+        (OLD, {"service": {"surges": False}}, "release n1"),
+        (OLD, {}, "s0 has no new task that is ready."),
+        (OLD, {"n1": DOWN}, "s0 has no new task that is ready."),
+        (OLD, {"n1": {"ready": False}}, "s0 has no new task that is ready."),
+        (OLD, {"n1": DOWN | {"ready": False}}, "release n1"),
+        ("good0 good0 new1 > new1", {"n1": DOWN | {"ready": False}}, "release n1"),
+        (
+            "good0 good0 good0 good0 > new1",
+            {"n1": DOWN | {"ready": False}, "n3": OUTSIDE},
+            "release n1",
+        ),
+        (
+            SWAP,
+            {"n1": DOWN | {"ready": False}, "n3": STARTING},
+            "s0 has no new task that is ready.",
+        ),
+        (SWAP, {"n3": OUTSIDE, "service": {"surges": False}}, "admit n3"),
+        (SWAP, {"service": {"surges": False}, "n3": UNLOCKED}, "remove n1"),
+        ("good0 new1 new1 new1 > new1", {"can": NO_TRANSFER, "n3": UNLOCKED}, "release n0"),
+        (
+            f"{STEADY} good0",
+            {"can": NO_TRANSFER, "n0": {"leaving": True}, "n3": UNLOCKED},
+            "end n0",
+        ),
+        (
+            STEADY,
+            {"can": NO_TRANSFER, "n0": {"leaving": True}, "service": {"surges": False}},
+            "s0 has no new task that is ready.",
+        ),
+    ],
+)
+def test_a_node_stops_as_a_voter_only_if_no_successor_can_run_beside_it(text, keys, next_step):
+    assert step(text, **keys) == next_step
+
+
+def test_a_step_says_why():
+    assert moved(EACH).reason == "The cluster can spare it."
+    assert moved(EACH, n1=DOWN).reason == "It is not healthy."
+    assert moved(EACH, n1=says(sole_copies=tuple("abcdef"))).reason == "Only it has a, b, c, d, e."
+    assert moved(SWAP, can=AUTOMATIC).reason == "The cluster can spare it."
+    assert moved(SWAP, can=AUTOMATIC, n1=DOWN).reason == "It is not healthy."
+
+
+def test_the_node_that_bakes_gets_the_leadership_while_all_are_healthy():
+    gate, text = replace(BAKING, leader="n2"), "good0 good0 new1 > new1"
+    assert step(text, gate) == "transfer n2"
+    assert moved(text, gate, leader="n2").step is moved(text, gate, n1=DOWN).step is None
+
+
+def test_no_gate_holds_back_what_saves_the_quorum():
+    text = "good0 good0:stopping good0:stopping"
+    assert step(text, HELD, n0=UNLOCKED, n1=STOPPING, n2=STOPPING) == "remove n1"
+    assert moved(text, HELD, n1=STOPPING, n2=STOPPING, **STATIC).step is None
+
+
+@pytest.mark.parametrize(
+    ("text", "gate", "keys", "next_step"),
+    [
+        (f"{STEADY} good0:failed", HELD, {"n3": DEAD}, "remove n3"),
+        (SWAP, None, {"n3": OUTSIDE}, "admit n3"),
+        (SWAP, None, {"n3": UNLOCKED}, "remove n1"),
+        (SWAP, None, {"n3": OUTSIDE, "n1": DOWN}, "remove n1"),
+        (OLD, None, {"n1": DOWN}, None),
+        ("good0 new1 new1 new1 > new1", None, {"n3": UNLOCKED}, "transfer n1"),
+        (
+            "good0 new1 new1 new1 > new1",
+            None,
+            {"n3": UNLOCKED, "can": replace(AUTOMATIC, leadership_transfer=False)},
+            "release n0",
+        ),
+        (SWAP, BAKING, {"n3": OUTSIDE}, None),
+        (SWAP, BAKING, {"n3": OUTSIDE, "desired": 4, "policy": Policy(voters="odd")}, None),
+        (SPARES, None, {"n3": OUTSIDE, "n4": LEARNS}, "admit n4"),
+        ("good0 > new1 | new1", None, {"n1": OUTSIDE}, None),
+        (
+            SWAP,
+            None,
+            {"n3": OUTSIDE, "n0": LAGS, "can": replace(AUTOMATIC, leadership_transfer=False)},
+            "release n0",
+        ),
+        (SWAP, HELD, {"n3": UNLOCKED | says(sole_copies=("orders",))}, "drain n3"),
+        (SWAP, HELD, {"n3": UNLOCKED, "n1": says(sole_copies=("orders",))}, None),
+        (
+            SWAP,
+            None,
+            {"n3": UNLOCKED | says(sole_copies=("orders",)), "service": {"may_retire": False}},
+            None,
+        ),
+        (
+            "good0 > new1 | good0 > new1 | good0 new1 > new1",
+            None,
+            {"n3": OUTSIDE, "service": {"surges": True}},
+            None,
+        ),
+        (f"{STEADY} good0", None, {"n3": OUTSIDE, "desired": 4}, "admit n3"),
+        (f"{STEADY} good0", None, {"n3": OUTSIDE, "desired": 4, "n2": DOWN}, None),
+        (
+            f"{STEADY} good0",
+            None,
+            {"n3": OUTSIDE, "desired": 4, "policy": Policy(voters="odd")},
+            None,
+        ),
+        ("good0 | good0 new1 > new1 | good0 | > new1", None, {"n2": OUTSIDE}, None),
+        (STEADY, None, {"n1": OUTSIDE, "n2": OUTSIDE}, "admit n1"),
+        ("good0 new1 new1 > new1", None, {"n1": OUTSIDE, "n2": OUTSIDE}, None),
+        (STEADY, None, {"n2": OUTSIDE}, "admit n2"),
+        (STEADY, None, {"n2": OUTSIDE, "n1": LAGS}, None),
+    ],
+)
+def test_a_raft_that_promotes_by_itself(text, gate, keys, next_step):
+    move = moved(text, gate, **{"can": AUTOMATIC} | keys)
+    assert (move.step and f"{move.step.kind} {move.step.address}") == next_step
+
+
+def test_its_dead_member_is_removed_by_whoever_sees_it_unless_it_leads_or_is_static():
+    text = f"{STEADY} good0:failed"
+    assert flags(text, can=AUTOMATIC, n3=DEAD) == "shared pending"
+    assert flags(text, n3=DEAD) == "pending"
+    assert moved(text, can=AUTOMATIC, n3=DEAD, **STATIC).step is None
+    assert moved(text, can=AUTOMATIC, n3={"task": None}, leader="n3").step is None
+
+
+@pytest.mark.parametrize(
+    ("text", "gate", "keys", "next_step"),
+    [
+        (SWAP, None, {"n3": OUTSIDE}, "admit n3"),
+        (SWAP, None, {"n3": STARTING}, "s0 has no new task that is ready."),
+        (
+            SWAP,
+            None,
+            {"n3": OUTSIDE | {"other_cluster": "is elsewhere"}},
+            "s0 has no new task that is ready.",
+        ),
+        (SWAP, None, {"n3": LEARNS}, "promote n3"),
+        (SWAP, None, {"n3": UNLOCKED}, "remove n1"),
+        (SWAP, HELD, {"n3": LEARNS}, "remove n3"),
+        (SWAP, HELD, {"n3": UNLOCKED}, "remove n3"),
+        (SWAP, HELD, {"n3": UNLOCKED, "n2": DOWN}, "remove n2"),
+        (SWAP, HELD, {"n3": UNLOCKED | LAGS}, "remove n3"),
+        (SWAP, HELD, {}, "remove n1"),
+        ("new1 good0 good0 good0 > new1", HELD, {"leader": "n1"}, "remove n2"),
+        ("good0 | good0 | good0 new1 > new1", HELD, {}, "remove n2"),
+        (SWAP, None, {"n3": UNLOCKED | LAGS}, "n3 lags."),
+        (SWAP, BAKING, {"n3": UNLOCKED | LAGS}, "n3 lags."),
+        (SWAP, None, {"n3": UNLOCKED, "service": {"may_retire": False}}, "remove n3"),
+        (SWAP, None, {"n3": OUTSIDE, "n1": DOWN}, "remove n1"),
+        (SWAP, None, {"n3": LEARNS, "n1": LAGS}, "remove n1"),
+        (STEADY, None, {"n2": LEARNS}, "lock n2"),
+        (
+            "good0 good0 new1 > new1",
+            None,
+            {"n2": LEARNS, "service": {"may_retire": False}},
+            "remove n2",
+        ),
+        (f"good0 {SWAP}", None, {"n4": LEARNS, "n1": LAGS, "desired": 4}, "promote n4"),
+        (SWAP, None, {"n3": OUTSIDE, "n1": DOWN, "can": VOTES_AT_ONCE}, "remove n1"),
+        ("good0 > new1 | good0 > new1 | good0 new1 > new1", HELD, {}, "remove n2"),
+        (STEADY, None, {"n2": LEARNS | {"locked_until": LATER}}, "promote n2"),
+        (STEADY, None, {"n2": OUTSIDE, "can": replace(ETCD, learners_at_a_time=0)}, "admit n2"),
+        (
+            SWAP,
+            None,
+            {"n3": OUTSIDE, "n1": LAGS, "can": replace(ETCD, learners_at_a_time=0)},
+            "remove n1",
+        ),
+        ("good0 new1 new1 new1 > new1", None, {"n3": LEARNS, "can": NO_TRANSFER}, "promote n3"),
+    ],
+)
+def test_a_swap_is_finished_or_undone(text, gate, keys, next_step):
+    assert step(text, gate, **keys) == next_step
+
+
+@pytest.mark.parametrize(
+    ("keys", "chosen"),
+    [
+        ({}, "n3"),
+        ({"n3": OUTSIDE | {"instance": "i-2"}}, "n3"),
+        ({"n4": LEARNS | {"zone": "b"}}, "n4"),
+        ({"n3": OUTSIDE | {"zone": "b"}}, "n4"),
+        ({"n0": {"instance": "i-1"}, "n3": OUTSIDE | {"instance": "i-1"}}, "n4"),
+        ({"n1": {"instance": "i-1"}, "n3": OUTSIDE | {"instance": "i-1"}}, "n3"),
+    ],
+)
+def test_the_successor_is_in_the_old_voters_zone_and_beside_no_other(keys, chosen):
+    kind, address = step(SPARES, **{"n3": OUTSIDE, "n4": OUTSIDE} | keys).split()
+    assert (kind in ("admit", "promote"), address) == (True, chosen)
+
+
+@pytest.mark.parametrize(
+    ("keys", "chosen"),
+    [
+        ({}, "n2"),
+        ({"n3": LEARNS | {"spot": True}}, "n3"),
+        ({"n2": OUTSIDE | {"spot": True}}, "n3"),
+        ({"n0": {"instance": "i-1"}, "n2": OUTSIDE | {"instance": "i-1"}}, "n3"),
+        ({"n3": OUTSIDE | {"zone": "b"}}, "n3"),
+    ],
+)
+def test_a_missing_vote_goes_where_it_is_safest(keys, chosen):
+    text = "good0 good0 new1 new1 > new1"
+    kind, address = step(text, **{"n2": OUTSIDE, "n3": OUTSIDE} | keys).split()
+    assert (kind in ("admit", "lock"), address) == (True, chosen)
+
+
+def test_while_tasks_are_outdated_any_new_one_may_be_the_successor():
+    others = {f"n{n}": OUTSIDE | {"zone": str(n)} for n in (3, 4, 5)}
+    text = "good0 good0 good0 new1 new1 new1 new1 > new1"
+    assert step(text, **others, n6=OUTSIDE | {"spot": True}) == "admit n6"
+
+
+def test_the_order_in_which_they_were_listed_does_not_matter():
+    seen = observation(SPARES, desired=3, n3=OUTSIDE, n4=OUTSIDE)
+    turned = replace(seen.facts.observation, nodes=seen.facts.observation.nodes[::-1])
+    move = next_move(replace(seen.facts, observation=turned), seen.tasks, None, managed=True)
+    assert move.step.address == "n3"
+
+
+def test_only_a_voter_that_is_down_and_due_makes_room_for_a_learner_without_a_slot():
+    taken = OUTSIDE | {"locked_until": LATER, "ready": False} | PINNED
+    assert step(f"{STEADY} good0", n1=LAGS, n2=LEARNS, n3=taken) != "remove n1"
+    assert step(SPARES, n1=UNLOCKED, n3=LEARNS, n4=taken) != "remove n1"
+
+
+def test_the_planner_gets_the_locks_as_given_so_it_changes_only_members(monkeypatch):
+    asked = []
+    monkeypatch.setattr(nodes, "plan", lambda *given: asked.append(given) or plan(*given))
+    text = "good0 good0 good0 new1 new1 good0:failed > new1"
+    foreign = OUTSIDE | {"locked_until": LATER, "colour": Colour.GREEN} | PINNED
+    moved(text, n2=UNLOCKED, n3=OUTSIDE | {"colour": Colour.GREEN}, n4=foreign, n5=DEAD | LEARNS)
+    ((seen, goal, *_),) = asked
+    kept, free = (Colour.BLUE, math.inf, math.inf), (Colour.GREEN, None, None)
+    locks = [(one.colour, one.locked_until, one.foreign_until) for one in seen.nodes]
+    assert locks == [kept, kept, kept, kept, free, (Colour.BLUE, None, None)]
+    assert (goal.voters, seen.desired, seen.wanted_voters) == ({"n0", "n1", "n3"}, 6, 3)
+    moved("good0 good0 good0:failed", n2=DEAD, desired=5)
+    seen = asked[1][0]
+    assert (seen.nodes[2].locked_until, seen.desired, seen.wanted_voters) == (None, 5, 5)
+
+
+def test_and_only_to_a_service_that_lacks_one():
+    assert step("good0 | good0 new1 > new1 | good0", n2=OUTSIDE, n3=OUTSIDE) == "admit n3"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "proving", "admits"),
+    [
+        (2, 1, "n2 n3", False),
+        (2, 1, "n2", True),
+        (2, 0, "n2", True),
+        (1, 0, "n1", True),
+        (3, 1, "n3 n4", True),
+        (1, 2, "n1 n2 n3", True),
+    ],
+)
+def test_a_version_that_bakes_does_not_take_the_old_ones_quorum(old, new, proving, admits):
+    text, spare = f"{'good0 ' * old}{'new1 ' * (new + 1)}> new1", f"n{old + new}"
+    found = step(text, BAKING, desired=5, proving=proving.split(), **{spare: OUTSIDE})
+    assert (found == f"admit {spare}") is admits
+
+
+@pytest.mark.parametrize(
+    ("gate", "keys", "removes"),
+    [
+        (None, {}, True),
+        (BAKING, {}, False),
+        (BAKING, {"service": {"unproven": "n1"}}, True),
+        (None, {"n1": DOWN | PINNED}, False),
+        (None, {"n1": {}, "n3": DOWN}, False),
+    ],
+)
+def test_an_outdated_voter_that_hangs_makes_room_for_a_new_one(gate, keys, removes):
+    text = "good0 good0 good0 new1 new1 > new1"
+    found = moved(text, gate, desired=5, **{"n1": DOWN, "n4": OUTSIDE} | keys)
+    assert bool(found.step and found.step.kind == "remove") is removes
+
+
+# While there is no step
+
+
+@pytest.mark.parametrize(
+    ("text", "gate", "keys", "expected"),
+    [
+        (STEADY, None, {}, "at_rest whole"),
+        (OLD, HELD, {}, "at_rest whole"),
+        (STEADY, None, {"n1": DOWN}, "at_rest"),
+        (STEADY, None, {"n2": STARTING}, "at_rest pending"),
+        (STEADY, None, {"n2": STARTING, "service": {"may_retire": False}}, "at_rest"),
+        (EACH_STEADY, None, {"n2": STARTING}, "at_rest pending"),
+        (EACH_STEADY, None, {"n2": STARTING, "service": {"s2": {"may_retire": False}}}, "at_rest"),
+        (STEADY, None, {"desired": 4, "policy": Policy(voters="odd")}, "at_rest whole"),
+        (STEADY, None, {"n1": {"leaving": True}}, "at_rest whole pending"),
+        (
+            STEADY,
+            None,
+            {"cluster": {"replacement": Replacement("1", 3, 0)}},
+            "at_rest whole pending",
+        ),
+        (STEADY, None, {"n1": UNLOCKED}, "shared pending"),
+        (STEADY, None, ODD, "pending"),
+        (
+            f"{EACH_STEADY} | good0",
+            HELD,
+            {"n3": STARTING, "policy": Policy(voters="3")},
+            "at_rest whole",
+        ),
+        ("good0 good0 | good0 | good0", None, STATIC, "at_rest whole"),
+        ("good0:failed", None, ODD, ""),
+        (SWAP, None, {"n3": UNLOCKED | LAGS}, "pending"),
+        ("good0 good0 | good0 | > new1", HELD, STATIC, "at_rest"),
+    ],
+)
+def test_whether_it_is_at_rest_and_whether_a_step_may_follow(text, gate, keys, expected):
+    assert flags(text, gate, **keys) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "awaited"),
+    [
+        (STEADY, {}, ""),
+        (STEADY, ODD, "It is odd."),
+        (STEADY, {"n0": DOWN, "n1": DOWN, "n2": DOWN}, "No member answers."),
+        ("new1 good0 new1 > new1", {"n0": says(no_room="is full")}, "n0 is full, so n1 stays."),
+        ("new1 good0 new1 > new1", {"n0": says(damaged=("id-n2",))}, "The server's alarm calls"),
+        (
+            STEADY,
+            {"cluster": {"incomplete": ("A stream lacks a replica.",)}},
+            "A stream lacks a replica.",
+        ),
+        (EACH, {"n0": says(needed="has the only copy"), **DECLARED}, "n0 has the only copy."),
+        (STEADY, {"n2": UNLOCKED, "desired": 2}, "ECS has no slot to protect n2."),
+        (STEADY, {"desired": 2}, "The desired count is 2, and 3 tasks must vote."),
+        ("new1 good0 new1 > new1", {"n1": PINNED}, "Somebody else protects n1."),
+        ("new1 new1 new1 good0 > new1", {"n3": OUTSIDE}, "Outdated tasks still run: n3."),
+        (OLD, {"service": {"may_retire": False}}, "Outdated tasks still run: n0, n1, n2."),
+    ],
+)
+def test_it_says_what_it_waits_for(text, keys, awaited):
+    found = step(text, **keys)
+    assert found.startswith(awaited)
+    assert bool(found) == bool(awaited)
+
+
+def test_it_is_only_the_first_node_that_it_speaks_of():
+    assert step(OLD, HELD, n0=says(damaged=("id-n1",))).startswith("Outdated tasks")
+
+
+def test_all_services_may_be_gone():
+    move = next_move(observation("good0:failed").facts, [], None, managed=True)
+    assert (move.step, move.due) == (None, ())

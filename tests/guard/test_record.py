@@ -1,0 +1,189 @@
+"""What a deployment's record says about ECS's services."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
+from quorumshift.domain.rules import Due
+from quorumshift.guard.decisions.record import Record, Status, id_for
+from quorumshift.guard.decisions.versions import Image, Version
+from tests.guard.observations import tasks_of
+from tests.guard.situations import record, service, services, version
+
+RESTORING = {"foreign": True, "ungated": True}
+DUE = {"task": Due.DRAINING}
+
+
+def test_a_record_of_an_earlier_release_has_none_of_the_later_marks():
+    old = Record("r-1", Mark("1", 2), 0.0, {"s0": "arn/app:1"})
+    flags = "foreign ungated ignores_freeze frozen bakes resumed irreversible image_gone"
+    texts = "message unfit restarts converted after"
+    assert not any(getattr(old, name) for name in (*flags.split(), *texts.split()))
+    assert (old.good("s0"), old.good("s1")) == (Version("arn/app:1"), Version(""))
+
+
+def test_the_suspects_are_its_own_deployments_unless_it_restores():
+    assert record(unproven=("new0", "new1")).suspects == ("new0", "new1")
+    assert record(foreign=True).suspects == record(ungated=True).suspects == ("new1",)
+    assert record(unproven=("new0",), **RESTORING).suspects == ("new0",)
+
+
+@pytest.mark.parametrize(
+    ("text", "holds", "mixed"),
+    [
+        ("good0 new1 > new1 | good0 > new1", True, True),
+        ("new1 | new1", True, False),
+        ("good0 > fix2 | new1", False, False),
+    ],
+)
+def test_a_hold_ends_with_another_deployment(text, holds, mixed):
+    held = record("new1 new1", "good0 good0", status=Status.HELD, held_at=("new1", "new1"))
+    assert (held.holds(services(text)), held.holds_mixed(services(text))) == (holds, mixed)
+    assert not replace(held, status=Status.SUPERSEDED).holds(services(text))
+
+
+def test_two_versions_run_although_ecs_calls_each_service_finished():
+    held = record("new1 -", "good0 good0", status=Status.HELD, held_at=("new1", "good0"))
+    assert held.holds_mixed(services("new1 | good0"))
+
+
+def test_the_ways_out_fit_the_hold():
+    assert "run `quorumshift stop` to roll it back" in record().ways_out()
+    assert record(converted="s0").ways_out().startswith("go forward")
+    assert "push that image again" in record(image_gone=True).ways_out()
+    assert "0/100 percent" in record().ways_out(twins=True)
+
+
+@pytest.mark.parametrize(
+    ("text", "known", "is_back"),
+    [
+        ("good0 new1 > new1", {}, False),
+        ("good0 > good0", {"tried": "moved1"}, True),
+        ("new1 copy2 > copy2", {"tried": "moved1"}, True),
+        ("new1 > good2", {"tried": "new1"}, True),
+        ("moved1 > good2", {"tried": "moved1"}, False),
+        ("moved1 > good2", {"tried": "moved1", "back": "good2"}, True),
+        ("moved1 > good3", {"tried": "moved1", "back": "good2"}, False),
+        ("moved1 moved2 > moved2", {"back": "moved2"}, False),
+        ("tuned1 > good2", {"tried": "tuned1"}, True),
+    ],
+)
+def test_a_service_is_back_once_it_heads_for_the_good_digest(text, known, is_back):
+    assert record(**known).is_back(service(text)) is is_back
+
+
+def test_a_tag_that_the_new_version_has_not_pulled_yet_may_have_moved():
+    unpulled = version("tuned1", pulled=False)
+    assert not replace(record(), tried={"s0": unpulled}).is_back(service("good0 > good2"))
+    both = {"s0": unpulled, "s1": version("tuned1")}
+    assert replace(record(), tried=both).is_back(service("good0 > good2"))
+
+
+def test_one_task_with_another_image_is_enough_to_be_astray_while_it_runs():
+    def with_first_moved(text):
+        found = service(text)
+        first, *others = found.tasks
+        moved = replace(first.version, images=(Image("app", "etcd:v3.1", "sha256:moved"),))
+        return replace(found, tasks=(replace(first, version=moved), *others))
+
+    assert not record().is_back(with_first_moved("good2 good2"))
+    assert record().is_back(with_first_moved("good2:stopping good2"))
+
+
+def test_a_version_is_proven_by_its_digests_and_recognised_by_its_names_too():
+    known, unpulled = record(earlier="older0"), version("older2", pulled=False)
+    proven = [known.is_proven("s0", one) for one in (version("copy2"), version("older2"), unpulled)]
+    assert proven == [True, True, False]
+    mirrored = replace(unpulled, images=(Image("app", "mirror:1", "sha256:older"),))
+    assert all(map(known.is_earlier, (unpulled, mirrored)))
+    assert not known.is_earlier(version("new1"))
+
+
+@pytest.mark.parametrize(
+    ("text", "reverts"),
+    [
+        ("good0 > older1 | good0", True),
+        ("good0 > older1 | good0 > new1", False),
+        ("good0 | good0", False),
+        ("good0 > older1 | good0 > good2", True),  # its tag may have moved, which has not shown
+    ],
+)
+def test_a_revert_leads_to_an_earlier_version_and_to_no_other(text, reverts):
+    known = record(good="good0 good0", earlier="older0", tried="moved1")
+    assert known.reverts(services(text)) is reverts
+
+
+@pytest.mark.parametrize(
+    ("known", "text", "helps"),
+    [
+        ({}, "good0 > new1", True),
+        ({"ungated": True}, "good0 > new1", False),
+        ({"ungated": True, "due": DUE}, "good0 > good1", True),
+        ({"earlier": "older0"}, "good0 > older1", False),
+        (RESTORING, "new1 > good2 | good0", False),
+        (RESTORING, "new1 moved2 > moved2 | good0", True),
+    ],
+)
+def test_a_rollback_helps_unless_it_goes_back_already(known, text, helps):
+    assert record(good="good0 good0", **known).has_way_back(services(text)) is helps
+
+
+@pytest.mark.parametrize(
+    ("text", "final"), [("good0 new1 > new1", False), ("good0:stopping new1 > new1", True)]
+)
+def test_an_irreversible_one_is_final_without_a_task_of_the_good_version(text, final):
+    assert record(final=True).is_final(services(text)) is final
+    assert not record().is_final(services(text))
+
+
+@pytest.mark.parametrize(("text", "final"), [("good0 new1 > new1", False), ("new1", True)])
+def test_if_the_tasks_cannot_be_read_the_deployments_tell_that(text, final):
+    assert record(final=True).is_final([replace(service(text), tasks=())]) is final
+
+
+@pytest.mark.parametrize(
+    ("known", "text", "may_retire"),
+    [
+        ({}, "good0 > new1 | good0 > fix2", [True, True]),
+        ({"bad": ("new0",)}, "good0 > new1 | good0 > fix2", [True, True]),
+        ({"bad": ("new1",)}, "good0 > new1 | good0 > fix2", [False, False]),
+        ({"bad": ("copy1",)}, "good0 > copy1 | new1 > good2", [False, True]),
+        ({"status": Status.ROLLING_BACK}, "good0 > new1 | new1 > good2", [False, True]),
+    ],
+)
+def test_once_a_version_is_bad_only_the_good_one_gets_votes(known, text, may_retire):
+    found = services(text)
+    marked = record(good="good0 good0", **known).marking(tasks_of(found), found)
+    assert [one.may_retire for one in marked] == may_retire
+
+
+def test_the_outdated_tasks_of_other_versions_and_of_suspects_are_unproven():
+    found = services("good0 copy1 moved2 fix3 > fix3")
+    (marked,) = record("fix3", unproven=("copy1",), due=DUE).marking(tasks_of(found), found)
+    assert (marked.unproven, marked.due) == ({"s0/copy1/1", "s0/moved2/2"}, DUE)
+
+
+@pytest.mark.parametrize(
+    ("status", "ended_by", "progress", "more"),
+    [
+        (Status.RUNNING, EndedBy.NOTHING, Progress.RUNNING, {}),
+        (Status.SUCCEEDED, EndedBy.NOTHING, Progress.SUCCEEDED, {}),
+        (Status.HELD, EndedBy.CHECK, Progress.FAILED, {}),
+        (Status.ROLLING_BACK, EndedBy.CHECK, Progress.FAILED, {"undone_by": "r-1-rollback"}),
+        (Status.ROLLED_BACK, EndedBy.REQUEST, Progress.STOPPED, {"undone_by": "r-1-rollback"}),
+        (Status.SUPERSEDED, EndedBy.NOTHING, Progress.STOPPED, {"replaced_by": "why"}),
+    ],
+)
+def test_it_is_a_deployment_like_those_of_other_engines(status, ended_by, progress, more):
+    mark = Mark("1", 2, irreversible=True, approve=("before-traffic",))
+    found = record(mark=mark, status=status, ended_by=ended_by, message="why", ungated=True)
+    marked = {"revision": 2, "irreversible": True, "approve": mark.approve, "ignores_alarms": True}
+    expected = Deployment("r-1", progress, ended_by=ended_by, message="why", **marked, **more)
+    assert found.deployment() == expected
+
+
+def test_the_id_of_an_executions_deployment_is_stored_so_it_never_changes():
+    arn = "arn:aws:states:us-east-1:123456789012:execution:etcd-deploy:follow-dc937b59892604f5"
+    assert id_for(arn) == "r-362f0c73adcf"

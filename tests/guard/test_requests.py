@@ -1,0 +1,239 @@
+"""The record with which a deployment begins, and when it may not begin."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.domain.request.request import Request
+from quorumshift.domain.rules import Due
+from quorumshift.guard.decisions.events import Requested
+from quorumshift.guard.decisions.life import advance
+from quorumshift.guard.decisions.record import Status, id_for
+from tests.guard.situations import each, record, situation, target, version
+from tests.guard.test_state import FAILED, state
+
+ARN = "arn:aws:states:us-east-1:1:execution:deploy:next"
+ASKS = ("before-traffic",)
+MIXED = "good0 new1 > new1"
+
+
+def requested(revision="new", *, event=None, **keys):
+    return Requested(ARN, Request("rolling", **keys), version(revision).revision, **event or {})
+
+
+def followed(revision="new", *, automatic=True, event=None, **keys):
+    event = {"automatic": automatic, "firing": ("5xx",), **(event or {})}
+    return requested(revision, event=event, follow=True, **keys)
+
+
+def begun(event, text="good0", known=None, **keys):
+    found = advance(known or state(), event, situation(text, **keys))
+    assert (found.refusal, found.rolls_back) == ("", False)
+    return found.state.record
+
+
+def held(text="new1", **fields):
+    """A deployment that was found bad."""
+    primaries = tuple(text.split())
+    usual = {"status": Status.HELD, "held_at": primaries, "bad": primaries, "tried": text}
+    return state(record=record(text, **usual | fields))
+
+
+def test_the_first_record_has_what_a_rollback_needs():
+    due = {"task": Due.DRAINING}
+    event = requested(approval=ASKS, irreversible=True)
+    event = replace(event, irreversible=True, unfit="why", due=due, firing=("5xx",))
+    known = state("good1", "older0", record=record(status=Status.SUCCEEDED))
+    mark = mark_for(ARN, "arn/app:2", "arn/app:1", irreversible=True, approve=ASKS)
+    expected = record("", "good1", id=id_for(ARN), mark=replace(mark, was="sha256:good"), due=due)
+    expected = replace(expected, bakes=True, unfit="why", irreversible=True, after="r-1")
+    assert begun(event, "good1", known) == replace(expected, earlier=known.keys_of_earlier())
+    plain = begun(requested())
+    assert (plain.mark.irreversible, plain.unfit, plain.after) == (False, "", "")
+
+
+@pytest.mark.parametrize(
+    ("keys", "flags"),
+    [
+        ({}, "bakes irreversible"),
+        ({"override_freeze": "a hotfix"}, "bakes irreversible ignores_freeze"),
+        ({"as_served": True}, ""),
+        ({"task_definition": "previous"}, "ignores_freeze"),
+        ({"ignore_alarms": True}, "ungated ignores_freeze"),
+    ],
+)
+def test_what_goes_back_does_not_bake(keys, flags):
+    found = begun(requested(irreversible=True, **keys))
+    names = ("bakes", "irreversible", "ungated", "ignores_freeze")
+    assert {name: getattr(found, name) for name in names} == {n: n in flags.split() for n in names}
+
+
+def test_the_mark_names_what_ecs_has_if_the_request_deploys_nothing_new():
+    def marked(event, text):
+        return begun(event, text, state("good0 good0")).mark.revision
+
+    assert marked(followed("fix"), "good0 > new1 | good0 > fix2") == 2
+    assert marked(requested("fix", restart="s1"), "good0 | copy1") == 1
+    assert begun(requested(restart="s0")).restarts == "s0"
+    assert begun(requested()).restarts == ""
+
+
+def test_only_a_deployment_of_our_own_forgets_the_pins():
+    known = state("pin1", pins="pin1")
+    assert advance(known, requested(), situation("pin1")).state.pins == {}
+    assert advance(known, followed("pin"), situation("pin1 > pin2")).state.pins == known.pins
+
+
+@pytest.mark.parametrize(
+    ("known", "event", "text", "why"),
+    [
+        (state(record=record()), followed(), MIXED, "deployment r-1 is under way"),
+        (state(), requested(), "good0 | good0 > new1 | good0 > new1", "deploying s1 and s2"),
+        (state(), requested(when_busy="replace"), MIXED, ""),
+        (held(), requested(), MIXED, ""),
+        (held(), requested(restart="s0"), MIXED, "ECS is deploying s0"),
+        (held(), requested(), "good0 new1 > fix2", "ECS is deploying s0"),
+        (held(), requested(as_served=True), MIXED, ""),
+        (held(converted="s0"), requested(), MIXED, ""),
+        (held(converted="s0"), requested(as_served=True), MIXED, "Next: go forward"),
+        (held(converted="s0"), requested(task_definition="previous"), MIXED, "volume of s0"),
+        (held(converted="s0"), requested(as_served=True), "fix2", ""),
+    ],
+)
+def test_refusals(known, event, text, why):
+    found = advance(known, event, situation(text))
+    assert why in found.refusal
+    assert (
+        bool(found.refusal) == bool(why) != (getattr(found.state.record, "id", "") == id_for(ARN))
+    )
+
+
+def test_a_refusal_names_the_services_in_order():
+    at = situation("good0 > new1 | good0 > new1")
+    found = advance(state(), requested(), replace(at, services=at.services[::-1]))
+    assert "s0 and s1" in found.refusal
+
+
+def test_a_deployment_of_somebody_else_takes_what_has_changed():
+    found = begun(followed(approval=ASKS), f"good0 | {MIXED}", state("good0 good0"))
+    assert (found.targets, found.tried) == (each(target, "- new1"), each(version, "- new1"))
+    assert (found.status, found.foreign, found.bakes) == (Status.RUNNING, True, True)
+    assert (found.restores, found.mark.approve, found.excused) == (False, ASKS, ())
+    assert begun(requested(when_busy="replace"), MIXED).targets == {}
+
+
+@pytest.mark.parametrize(
+    ("known", "text", "more"),
+    [
+        (held(), "good0 new1 > good2", {}),
+        (held(), "good0 > good2", {}),
+        (state(), "good0 new1 > good2", {}),
+        (state(), "good0 copy1 > good2", {"given_up": ["copy1"]}),
+        (state(), "good2", {"revision": "new"}),  # ECS is done with its rollback already
+    ],
+)
+def test_the_way_back_after_an_unfinished_one_passes_every_gate(known, text, more):
+    keys = {"approval": ASKS, "irreversible": True, "event": {"irreversible": True}}
+    found = begun(followed(more.pop("revision", "good"), **keys), text, known, **more)
+    assert (found.restores, found.status) == (True, Status.RUNNING)
+    assert not any((found.bakes, found.irreversible, found.mark.irreversible, found.mark.approve))
+
+
+@pytest.mark.parametrize(
+    ("known", "text"),
+    [
+        (state(), "good0 > good2"),  # it is only deployed again
+        (state(), "new1:failed good0 > good2"),
+        (held(bad=()), "good0 > good2"),
+        (held(), MIXED),  # it has no target
+        (held(), "good0 new1 > fix2"),
+        (state(), "good0 moved1 > good2"),  # its tag has moved
+        (held(tried="moved1"), "good0 > good2"),
+        (state(), "good0 new1 > good2 | good0 > fix2"),
+        (replace(held(), pins=each(target, "pin1")), "new1 > pin2 | good0 > good2"),
+    ],
+)
+def test_anything_else_bakes(known, text):
+    revision = text.partition("|")[0].split()[-1][:-1]
+    found = begun(followed(revision), text, known)
+    assert (found.restores, found.bakes) == (False, True)
+
+
+def test_a_request_of_our_own_is_neither_that_way_back_nor_superseded():
+    found = begun(requested("fix"), "good0")
+    assert (found.ungated, found.status) == (False, Status.RUNNING)
+
+
+def test_a_deployment_that_has_gone_before_its_execution_came_is_superseded():
+    found = begun(followed("new"), "good0 > fix2")
+    assert (found.status, found.message) == (Status.SUPERSEDED, "a later deployment")
+    unpinning = begun(followed("good"), "pin1 > pin2 | good0", state("pin1 good0", pins="pin1"))
+    assert unpinning.status is Status.RUNNING
+    unpinning = begun(followed("fix"), "pin1 > pin2 | good0", state("pin1 good0", pins="pin1"))
+    assert unpinning.status is Status.RUNNING
+
+
+def test_a_teams_revert_neither_bakes_nor_is_final():
+    known, final = state("good1", "older0"), {"irreversible": True}
+    found = begun(followed("older", event=final), "good1 > older2", known)
+    assert (found.bakes, found.mark.irreversible, found.excused) == (False, False, ("5xx",))
+    own = requested("fix", when_busy="replace", event=final | {"firing": ("5xx",)})
+    found = begun(own, "good1 > older2", known)
+    assert (found.bakes, found.mark.irreversible, found.excused) == (True, True, ())
+
+
+@pytest.mark.parametrize(
+    ("known", "text", "excused"),
+    [
+        (held(), "good0 new1 > fix2", True),
+        (held(bad=(), ended_by=EndedBy.CHECK), "good0 new1 > fix2", True),
+        (held(bad=(), excused=("4xx",)), "good0 new1 > fix2", True),
+        (held(bad=()), "good0 new1 > fix2", False),
+        (held(frozen=True), "good0 new1 > fix2", False),
+        (held(status=Status.ROLLED_BACK), "good0 > fix2", False),
+        (state(watch=FAILED), "good0 > fix2", True),
+        (state("good1", "moved0"), "good1 > good2", True),  # the tag may be back at that one
+        (state("good1", "moved0"), "good1 good2 > good2", False),
+        (state("good1 good1", "moved0"), "good1 > good2 | good1 good2 > good2", False),
+        (state("good1", "moved0"), "good1 > fix2", False),
+        (state("good1"), "good1 > good2", False),
+    ],
+)
+def test_a_fix_is_not_blamed_for_the_alarms_of_its_predecessor(known, text, excused):
+    found = begun(followed(text.split()[-1][:-1]), text, known)
+    assert found.excused == ("5xx",) * excused
+
+
+def test_without_a_target_nothing_may_be_a_revert():
+    event = requested(event={"firing": ("5xx",)})
+    assert begun(event, "good1 | good1", state("good1 good1", "older0")).excused == ()
+    assert begun(followed("good"), "good1", state("good1", "older0")).excused == ()
+
+
+def test_a_version_that_has_failed_late_goes_first():
+    assert begun(requested(), known=state(watch=FAILED)).unproven == ("good0",)
+
+
+def test_the_reconciler_keeps_a_bad_version_bad():
+    last = {"bad": ("new1", "new2"), "back": "- good0", "converted": "s0", "unproven": ("older0",)}
+    known = replace(held("new1 new2", **last), good=each(version, "good0 good0"))
+    found = begun(followed("new"), "good0 new1 new1:failed > new1 | new2", known)
+    assert (found.bad, found.targets) == (("new1",), each(target, "- new2"))
+    assert (found.resumed, found.excused, found.unproven) == (False, ("5xx",), ("new1", "new2"))
+    assert (found.back, found.converted) == (each(target, "- good0"), "s0")
+    assert found.tried == each(version, "new1 new2")
+
+
+def test_only_the_operator_may_go_on_with_it():
+    text = "good0 new1 new1:failed > new1"
+    found = begun(followed(automatic=False), text, held())
+    assert (found.bad, found.targets, found.resumed) == ((), each(target, "new1"), True)
+    assert found.excused == ("5xx", "s0/new1/2")
+    found = begun(requested("fix"), text, held())
+    assert (found.bad, found.resumed, found.excused) == ((), True, ())
+
+
+def test_nothing_is_taken_over_once_ecs_is_back_at_the_good_version():
+    assert not begun(requested(), "good0", held(converted="s0", held_at=())).converted

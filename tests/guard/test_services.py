@@ -1,0 +1,221 @@
+"""What the guard reads from ECS's description of a service."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from quorumshift.domain.errors import MissingResource
+from quorumshift.guard.decisions.services import (
+    ServiceState,
+    ServiceTasks,
+    Target,
+    running_text,
+    serving_revision,
+    why_twins,
+)
+from quorumshift.guard.decisions.versions import Version
+from tests.guard.situations import service, services, target, version
+
+GAVE_UP = "(service s0) (deployment new1) deployment failed: tasks failed to start."
+
+
+def described(found, **keys):
+    return replace(found, described={**found.described, **keys})
+
+
+def with_deployments(found, **keys):
+    """``keys``: deployment → its further keys."""
+    listed = [{**one, **keys.get(one["id"], {})} for one in found.described["deployments"]]
+    return described(found, deployments=listed)
+
+
+def events(*messages):
+    return [{"message": one, "createdAt": datetime.fromtimestamp(500, UTC)} for one in messages]
+
+
+def test_a_service_without_a_primary_deployment_is_missing():
+    with pytest.raises(MissingResource, match="s0 has no primary deployment"):
+        _ = ServiceState({"serviceName": "s0"}).primary
+
+
+def test_a_deployment_without_an_execution_has_ecss_number():
+    assert Target("ecs-svc/123", "").name == "ecs-svc-123"
+
+
+@pytest.mark.parametrize(
+    ("text", "arn"),
+    [
+        ("new1 new1 new1:failed new1:pending", "s0/new1/1"),
+        ("new1:failed new1:failed new1:failed", "s0/new1/2"),
+    ],
+)
+def test_it_heads_for_the_version_of_its_newest_task_that_has_started(text, arn):
+    found = service(text)
+    tasks = [replace(one, version=replace(one.version, settings=one.arn)) for one in found.tasks]
+    assert replace(found, tasks=tuple(tasks)).version.settings == arn
+
+
+def test_before_that_only_the_revision_tells():
+    found = service("good0 new1:pending > new1")
+    assert found.version == version("new1", pulled=False)
+    assert replace(found, planned=None).version == Version("arn/app:2", deployment="new1")
+
+
+def test_the_failures_are_those_of_one_deployment():
+    found = service("good0:failed new1 new1:failed > new1")
+    assert [one.task for one in found.failures("new1")] == ["s0/new1/2"]
+
+
+@pytest.mark.parametrize(
+    ("text", "completed", "fallback"),
+    [
+        ("older0 good1 new2 > new2", "older0 good1", "good1"),
+        ("good1 older0 new2 > new2", "older0 good1", "good1"),
+        ("older0 good1:stopping good1:pending > new2", "older0 good1", None),
+        ("good0 new1 > new1", "good0 new1", None),
+        ("good0 new1 > new1", "", None),
+    ],
+)
+def test_ecs_falls_back_to_the_last_completed_deployment(text, completed, fallback):
+    done = {name: {"rolloutState": "COMPLETED"} for name in completed.split()}
+    assert with_deployments(service(text), **done).fallback == (fallback and version(fallback))
+
+
+def test_the_replaced_deployments_are_those_with_tasks_oldest_first():
+    found = service("new2:pending good1 older0:failed > fix3")
+    assert found.replaced == (target("good1"), target("new2"))
+
+
+@pytest.mark.parametrize(
+    ("text", "given_up", "serving"),
+    [
+        ("good0 new1 > fix2", (), "good0"),
+        ("good0 new1 > fix2", ("good0",), "new1"),
+        ("new2 good1 > good1", (), "good1"),
+    ],
+)
+def test_what_served_is_the_oldest_that_ecs_has_not_given_up(text, given_up, serving):
+    assert service(text, given_up=given_up).serving == version(serving).revision
+
+
+@pytest.mark.parametrize(
+    ("text", "desired", "twice"),
+    [
+        ("good0 new1 > new1", 1, True),
+        ("good0 new1:pending > new1", 1, True),
+        ("good0 new1 > new1", 2, False),
+        ("good0 good0", 1, False),
+    ],
+)
+def test_it_runs_twice_with_two_deployments_and_a_task_too_many(text, desired, twice):
+    assert service(text, desired=desired).runs_twice is twice
+
+
+def test_ecs_may_leave_the_counts_out():
+    found = service("good0 > new1")
+    old, new = found.described["deployments"]
+    new = {key: one for key, one in new.items() if not key.endswith("Count")}
+    assert not described(found, deployments=[old, new]).runs_twice
+
+
+def test_the_counts_show_each_task_that_starts_or_stops():
+    found = with_deployments(service("good0 good0 new1:pending > new1"), new1={"failedTasks": 3})
+    assert found.counts == "good0 ACTIVE 2 0 None new1 PRIMARY 0 1 3"
+
+
+@pytest.mark.parametrize(
+    ("desired", "percent", "surges"),
+    [(3, 134, True), (3, 133, False), (1, 199, False), (1, 200, True), (1, None, True)],
+)
+def test_it_surges_if_the_rounded_limit_leaves_room(desired, percent, surges):
+    keys = {"deploymentConfiguration": {"maximumPercent": percent}} if percent else {}
+    assert described(service("good0", desired=desired), **keys).surges is surges
+
+
+def test_why_ecs_gave_a_deployment_up():
+    found = service("good0 new1 > good0", given_up=["new1"])
+    assert [found.why_failed(one) for one in ("new1", "good0", "fix2")] == ["it broke", "", ""]
+    mute = with_deployments(found, new1={"rolloutStateReason": None})
+    assert mute.why_failed("new1") == "ECS gave no reason"
+
+
+def test_the_events_still_tell_once_it_is_not_listed():
+    found = described(service("good0"), events=events("steady", GAVE_UP))
+    assert (found.why_failed("new1"), found.why_failed("fix2")) == ("tasks failed to start.", "")
+    assert [found.given_up_since(at) for at in (500, 501)] == [GAVE_UP, ""]
+    assert service("good0").given_up_since(0) == ""
+
+
+def test_a_description_from_before_a_deployment_does_not_know_it():
+    assert not service("good0").has_known(target("new1"))
+    assert not service("good1").has_known(target("new1"))
+    assert service("good0 new1 > good0").has_known(target("new1"))
+    assert service("fix2").has_known(target("new1"))
+    assert described(service("good0"), events=events(GAVE_UP)).has_known(target("new1"))
+
+
+@pytest.mark.parametrize(
+    ("text", "serves"),
+    [
+        ("good0 good0 new1 > new1", "new1"),
+        ("good0 new1:sick > new1", "good0"),
+        ("good0 new1:stopping > new1", "good0"),
+        ("older0 good1 good1 > new2", "good1"),
+        ("good0 good0 tuned1 > tuned1", "tuned1"),
+        ("good0 > new1 | new3 | good0", "new1"),  # another service has proven its image
+        ("good0 > new1 | good0 | good0", "good0"),
+        ("new0:failed good1 > new2 | new3 | good1", "new2"),
+        ("good0 new1:pending > new1 | new3 | good0", "new1"),
+        ("good0 new1:sick > new2 | new1 | good0", "good0"),  # that image is not new to it
+        ("good0 > tuned1 | good0", "good0"),
+        ("new1:sick | newpin1", "newpin1"),
+        ("good0:sick > new1 | good0", "good0"),
+        ("good0:sick | copy1", "copy1"),
+        ("good0:sick", None),
+    ],
+)
+def test_only_healthy_tasks_say_which_revision_serves(text, serves):
+    assert serving_revision(services(text), None) == (version(serves).revision if serves else "")
+
+
+def test_a_sidecar_does_not_make_a_revision_serve():
+    def with_sidecar(one):
+        sidecar = replace(one.images[0], container="logs", name="agent", digest="sha256:agent")
+        return replace(one, images=(*one.images, sidecar))
+
+    def changed(found):
+        tasks = tuple(replace(one, version=with_sidecar(one.version)) for one in found.tasks)
+        return replace(found, tasks=tasks, planned=with_sidecar(found.planned))
+
+    found = list(map(changed, services("good0 > new1 | new3 | good0")))
+    assert serving_revision(found, None) == version("new1").revision
+    found = list(map(changed, services("good0 > new1 | good0")))
+    assert serving_revision(found, None) == version("good0").revision
+
+
+def test_the_nodes_own_health_counts_if_it_is_known():
+    found = services("pin2 good0 good0 new1 > new1")
+    healthy = {one.arn for one in found[0].tasks[:3]}
+    assert running_text(found, healthy) == (
+        "Now running: app:1 at sha256:good (2 tasks) and app:5 (1 task)"
+    )
+    assert running_text(found, set()) == "No healthy task runs"
+
+
+def test_a_digest_is_shortened_as_docker_does():
+    found = service("good0")
+    (task,) = found.tasks
+    images = (replace(task.version.images[0], digest=f"sha256:{'0123456789' * 6}"),)
+    found = replace(found, tasks=(replace(task, version=replace(task.version, images=images)),))
+    assert "at sha256:012345678901 (1 task)" in running_text([found], None)
+
+
+@pytest.mark.parametrize(
+    ("tasks", "outdated", "desired", "twins"),
+    [("ab", "a", 1, True), ("ab", "a", 2, False), ("ab", "ab", 1, False), ("ab", "", 1, False)],
+)
+def test_twins_are_a_new_task_beside_an_old_one(tasks, outdated, desired, twins):
+    found = ServiceTasks("zk-1", desired, frozenset(tasks), frozenset(outdated), surges=True)
+    assert ("a twin beside the task of zk-1" in why_twins([found])) is twins
+    assert bool(why_twins([found])) is twins

@@ -1,0 +1,209 @@
+"""What the guard remembers of versions, and which of ECS's deployments need an execution."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.guard.decisions.record import Status
+from quorumshift.guard.decisions.state import Earlier, State
+from quorumshift.guard.decisions.versions import Image, Version
+from quorumshift.guard.decisions.watch import Watch
+from tests.guard.situations import each, record, service, services, target, version
+
+FAILED = Watch("r-1", 2000.0, failure="a task stopped")
+
+
+def state(good="good0", *earlier, pins="", **fields):
+    """``earlier``: newest first; one that was undone ends with ``!``."""
+    before = (Earlier(each(version, one.rstrip("!")), one.endswith("!")) for one in earlier)
+    return State(good=each(version, good), earlier=tuple(before), pins=each(target, pins), **fields)
+
+
+def test_a_record_alone_knows_the_good_version():
+    assert State.of(record()) == state(record=record(), serial=0)
+
+
+@pytest.mark.parametrize(
+    ("text", "changed"),
+    [
+        ("good0 | copy1 | new1", "- - -"),  # of the third service nothing is known
+        ("good0 > copy1 | good0", "copy1 -"),
+        ("good0 copy1 > copy1 | good0", "copy1 -"),
+        ("good0 | moved1", "- moved1"),
+        ("good0 | good1:pending", "- good1"),
+    ],
+)
+def test_a_deployment_needs_an_execution_unless_it_is_done_and_good(text, changed):
+    assert state("good0 good0").changed(services(text)) == each(target, changed)
+
+
+def test_so_does_the_rollback_of_a_hold_that_ecs_has_ended_at_once():
+    last = record("new1 -", status=Status.SUPERSEDED, held_at=("new1", "good0"))
+
+    def changed(last, text="good2 | good0"):
+        return state("good0 good0", record=last).changed(services(text))
+
+    assert changed(last) == each(target, "good2 -")
+    assert changed(last, "good2 | fix3") == each(target, "- fix3")
+    assert changed(replace(last, held_at=())) == changed(replace(last, status=Status.HELD)) == {}
+
+
+@pytest.mark.parametrize(
+    ("pins", "text", "asks"),
+    [
+        ("pin1", "pin1", False),
+        ("pin1", "pin2", True),
+        ("pin1", "repin2", True),
+        ("pin1", "newpin2", False),
+        ("newpin1", "newpin2", True),
+        ("pin1", "good2", False),
+        ("", "pin2", False),
+    ],
+)
+def test_whoever_deploys_our_pinned_revision_again_wants_its_tag(pins, text, asks):
+    assert state(pins=pins).asks_for_tag(service(text)) is asks
+    assert not asks or state(pins=pins).changed(services(text))
+
+
+def test_an_unpinned_sidecar_may_have_any_digest_then():
+    found = service("repin2")
+    (task,) = found.tasks
+    images = (*task.version.images, Image("logs", "agent:1", "sha256:agent"))
+    found = replace(found, tasks=(replace(task, version=replace(task.version, images=images)),))
+    assert state(pins="pin1").asks_for_tag(found)
+
+
+@pytest.mark.parametrize(
+    ("status", "later", "asks"),
+    [(Status.ROLLING_BACK, 29, False), (Status.ROLLING_BACK, 30, True), (Status.HELD, 29, True)],
+)
+def test_in_the_first_half_minute_of_a_rollback_it_may_be_our_own(status, later, asks):
+    pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
+    known = replace(state(record=record(status=status)), pins=pins)
+    assert known.asks_for_tag(service("pin2")) is asks
+
+
+def test_a_revert_is_recognised_by_the_versions_that_nobody_has_undone():
+    moved, older = version("moved0"), version("older0")
+    known = state("good3", "new2!", "moved1", "older0")
+    assert known.keys_of_earlier() == tuple(sorted({moved.key, older.key, older.key_of_names}))
+    unread = replace(known, earlier=(Earlier({"s0": version("older0", pulled=False)}),))
+    assert unread.keys_of_earlier() == (older.key_of_names,)
+
+
+def test_the_ways_back_are_the_good_versions_that_ecs_does_not_head_for():
+    def ways(known, text):
+        return [one["s0"].deployment for one in known.ways_back(services(text))]
+
+    known = state("good1", "older0")
+    assert (ways(known, "good1"), ways(known, "new2")) == (["older0"], ["good1", "older0"])
+    assert ways(known, "new2 | new2") == []
+    assert ways(replace(known, record=record()), "good1 > copy2") == ["older0"]
+    held = replace(known, record=record(status=Status.HELD, held_at=("copy2",)))
+    assert ways(held, "good1 > copy2") == ["good1", "older0"]
+    held = replace(known, record=record(status=Status.HELD, held_at=("older2",)))
+    assert ways(held, "good1 > older2") == ["good1"]
+
+
+@pytest.mark.parametrize(
+    ("before", "text", "after"),
+    [
+        (state(watch=FAILED), "copy1", state("copy1", watch=FAILED)),
+        (state(watch=FAILED), "new1", state("new1", "good0")),
+        (state("new2", "good1", "older0"), "good3", state("good3", "new2!", "older0")),
+        (state("new2", "good1", "older0"), "older3", state("older3", "new2!", "good1!")),
+        (state("new2", "good1", watch=FAILED), "good3", state("good3")),
+        (state("new2", "good1", watch=Watch("r-1", 0)), "good3", state("good3", "new2!")),
+        (state("good3", "new2!"), "new4", state("new4", "good3", "new2!")),
+    ],
+    ids=[
+        "the same",
+        "a new one",
+        "a revert",
+        "two steps back",
+        "it had failed",
+        "it had not",
+        "no revert",
+    ],
+)
+def test_what_becomes_good_moves_the_others(before, text, after):
+    assert before.having_good(services(text)) == after
+
+
+def test_the_digests_stay_known_when_ecs_has_forgotten_the_tasks():
+    assert state().having_good(services("> good0")).good == each(version, "good0")
+    assert state("").having_good(services("> good0")).good["s0"] == version("good0", pulled=False)
+    assert state().having_good(services("> new1")).good["s0"] == version("new1", pulled=False)
+
+
+@pytest.mark.parametrize(("images", "kept"), [(0, 10), (50, 10), (100, 5), (501, 1)])
+def test_the_earlier_versions_fit_into_an_item(images, kept):
+    found = service("new1")
+    (task,) = found.tasks
+    large = replace(task.version, images=task.version.images * images, settings="other")
+    found = replace(found, tasks=(replace(task, version=large),))
+    assert len(state("good0", *["older0"] * 20).having_good([found]).earlier) == kept
+
+
+def migrated(text, status=None, *, revision="good0", **fields):
+    """The good version of a guard whose record, if it has one, names only revisions."""
+    only = {"s0": Version(version(revision).revision)}
+    last = status and replace(record(status=status, **fields), versions=only)
+    return State(last).knowing(services(text)).good["s0"]
+
+
+def test_a_new_guard_takes_what_serves_for_good():
+    assert migrated("good0 new1 > new1") == version("good0")
+    assert migrated("moved0:stopping good1:pending copy1:failed good2 > good2") == version("good2")
+    assert migrated("good0:stopping moved1:stopping > moved1") == version("good0")
+    assert migrated("good0:pending") == version("good0", pulled=False)
+    assert migrated("good0:pending > new1") == Version("arn/app:1")
+
+
+@pytest.mark.parametrize(
+    ("text", "status", "more", "good"),
+    [
+        ("good0:stopping new1 > new1", Status.RUNNING, {}, version("good0")),
+        ("good0:stopping new1 > new1", Status.HELD, {"held_at": ("new1",)}, version("good0")),
+        ("good0:stopping new1 > fix2", Status.SUPERSEDED, {}, version("good0")),
+        ("good0:stopping new1 > new1", Status.SUPERSEDED, {}, version("new1")),
+        ("good0:stopping new1 > fix2", Status.SUCCEEDED, {}, version("new1")),
+        ("moved1 good0 > moved1", Status.RUNNING, {"targets": "moved1"}, version("good0")),
+        ("moved1", Status.RUNNING, {"targets": "moved1"}, Version("arn/app:1")),
+    ],
+)
+def test_during_a_deployment_the_record_names_the_good_revision(text, status, more, good):
+    assert migrated(text, status, **more) == good
+
+
+def test_what_was_stored_of_it_stays_until_a_task_tells_more():
+    stored = {"s0": Version("arn/app:1", (Image("", "", "sha256:good"),))}
+    assert State(good=stored).knowing(services("new1")).good == stored
+    assert State(good=stored).knowing(services("good0 new1 > new1")).good["s0"] == version("good0")
+    assert state().knowing(services("moved1")).good["s0"] == version("good0")
+
+
+def test_an_unfinished_record_learns_the_good_version_of_a_further_service():
+    def known(last):
+        return state(record=last).knowing(services("good0 > new1 | older0")).record
+
+    last = record(before={"s0": "arn/app:4"})
+    before, versions = {"s0": "arn/app:4", "s1": "arn/app:0"}, each(version, "good0 older0")
+    assert known(last) == replace(last, before=before, versions=versions)
+    assert known(done := replace(last, status=Status.SUCCEEDED)) == done
+    assert known(full := replace(last, versions=versions)) == full
+
+
+@pytest.mark.parametrize(
+    ("known", "text", "pins"),
+    [
+        (state("pin1"), "pin1", "pin1"),
+        (state(record=record(back="pin2")), "pin2", "pin2"),
+        (state(record=record("pin2")), "pin2", "pin2"),
+        (state(record=record("pin2", foreign=True)), "pin2", ""),
+        (state(pins="pin1"), "pin2", "pin1"),
+        (state(pins="pin1"), "good2", ""),
+    ],
+)
+def test_it_knows_its_own_deployment_of_a_pinned_revision(known, text, pins):
+    assert known.knowing(services(text)).pins == each(target, pins)

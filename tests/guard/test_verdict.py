@@ -1,0 +1,370 @@
+"""What an execution remembers of the nodes, and when it finds the new version bad."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.copies import Agreement, Comparison
+from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.deployment.progress import Alarm, TaskFailure
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rules import Phase
+from quorumshift.guard.decisions import verdict
+from quorumshift.guard.decisions.copies import Compared
+from quorumshift.guard.decisions.memory import Bake, DoneStep, Limits, Memory, Poll, Trouble
+from tests.domain.handover.model.worlds import ETCD
+from tests.guard.observations import DEAD, DOWN, OUTSIDE, observation, says
+from tests.guard.situations import each, record, target
+
+MIXED = "good0 good0 new1 > new1"
+OLD, NEW = ("s0/good0/0", "s0/good0/1"), "s0/new1/2"
+TARGETS = each(target, "new1")
+STEADY = Memory(
+    900.0,
+    TARGETS,
+    (*OLD, NEW),
+    steady_since=900.0,
+    left=2,
+    progress_at=900.0,
+    voted=dict.fromkeys((*OLD, NEW), 900.0),
+    leader=OLD[0],
+    term=7,
+    earlier_alarms=(),
+)
+LIMITS = Limits(managed=True, node_seconds=900, bake_seconds=300, roll_back_others=None)
+STATIC = replace(LIMITS, managed=False)
+NOBODY = {"n0": DOWN, "n1": DOWN, "n2": DOWN}
+UNSUPPORTED = {"cluster": {"unsupported": ("It is odd.",)}}
+UNKNOWN = {"cluster": {"membership": Membership.UNKNOWN}}
+FULL = says(alarms=("NOSPACE", "CORRUPT"))
+RESTORING = {"foreign": True, "ungated": True}
+
+
+def poll(memory=None, **fields):
+    first = Poll.first("r-1", 999.0, 3600, Phase.REPLACING)
+    return replace(first, memory=replace(STEADY, **memory or {}), **fields)
+
+
+def changes(before, after):
+    names = before.__dataclass_fields__
+    return {n: getattr(after, n) for n in names if getattr(after, n) != getattr(before, n)}
+
+
+def of_cluster(last, text=MIXED, known=None, **keys):
+    seen = observation(text, known or record(), **keys)
+    return changes(last.memory, verdict.remember_cluster(last, seen))
+
+
+def test_a_steady_cluster_changes_nothing():
+    assert of_cluster(poll()) == of_cluster(poll(), **UNKNOWN, term=8) == {}
+    last = poll()
+    assert verdict.remember_cluster(last, observation(MIXED)) == last.memory
+
+
+def test_another_set_of_healthy_voters_is_not_steady_yet():
+    assert of_cluster(poll(), n2=DOWN) == {"voters": OLD, "steady_since": 1000.0}
+    assert of_cluster(poll(), **NOBODY) == {"voters": (), "steady_since": 1000.0}
+    assert of_cluster(poll({"voters": ()}), **NOBODY) == {"steady_since": 1000.0}
+    assert of_cluster(poll({"voted": {NEW: 1.0}}))["voted"] == {
+        **dict.fromkeys(OLD, 1000.0),
+        NEW: 1,
+    }
+
+
+def test_the_voters_are_in_order():
+    tasks = tuple(f"s0/good0/{n}" for n in range(9))
+    assert of_cluster(poll(), "good0 " * 9)["voters"] == tasks
+
+
+def test_the_tasks_of_an_unfinished_deployment_unsettle_nothing():
+    back, last = "good0 good0 new1 > good0", poll({"voters": OLD, "left": 1})
+    assert of_cluster(last, back, n2=DOWN) == of_cluster(last, back, **NOBODY) == {}
+    assert of_cluster(last, back, term=8) == {"term": 8}
+
+
+def test_each_replaced_node_is_progress_and_forgets_the_elections():
+    found = of_cluster(poll({"left": 3, "elections": (990.0,)}))
+    assert found == {"left": 2, "progress_at": 1000.0, "elections": ()}
+
+
+def test_an_election_counts_for_five_minutes():
+    found = of_cluster(poll({"elections": (700.0, 701.0)}), leader="n1", term=8)
+    assert found == {
+        "steady_since": 1000.0,
+        "elections": (701.0, 1000.0),
+        "term": 8,
+        "leader": OLD[1],
+    }
+    assert of_cluster(poll({"term": 0}), term=0) == {}
+    assert of_cluster(poll(), term=0)["term"] == 0
+
+
+@pytest.mark.parametrize(
+    ("kind", "at", "explains"),
+    [
+        (StepKind.TRANSFER, 989.5, True),
+        (StepKind.TRANSFER, 989.0, False),
+        (StepKind.LOCK, 999, False),
+    ],
+)
+def test_our_own_transfer_is_no_election(kind, at, explains):
+    steps = (DoneStep(0.0, StepKind.TRANSFER, "n0", ""), DoneStep(at, kind, "n1", ""))
+    assert ("elections" in of_cluster(poll(steps=steps), leader="n1", term=8)) is not explains
+
+
+def test_nor_is_the_successor_of_a_leader_that_is_lost():
+    assert "elections" not in of_cluster(poll(), leader="n1", term=8, n0=DOWN)
+
+
+def test_it_remembers_since_when_the_cluster_is_unsupported():
+    assert of_cluster(poll(), **UNSUPPORTED) == {"unsupported_since": 1000.0}
+    assert of_cluster(poll({"unsupported_since": 950.0}), **UNSUPPORTED) == {}
+    assert of_cluster(poll({"unsupported_since": 950.0})) == {"unsupported_since": None}
+
+
+def test_and_what_only_one_member_had_when_it_last_answered():
+    last = poll({"sole_copies": {"id-n1": ("orders",), "id-n2": ("jobs",), "id-n9": ("old",)}})
+    found = of_cluster(last, n0=says(sole_copies=("mails",)), n2=DOWN)
+    assert found["sole_copies"] == {"id-n0": ("mails",), "id-n2": ("jobs",)}
+    assert "sole_copies" not in of_cluster(last, n0=OUTSIDE, n1=OUTSIDE, n2=OUTSIDE)
+
+
+def of_version(memory=None, gap=2.0, known=None, **keys):
+    before, known = replace(STEADY, **memory or {}), known or record()
+    after = verdict.remember_version(before, observation(MIXED, known, **keys), known, gap)
+    return changes(before, after)
+
+
+def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up():
+    assert of_version(n2=DOWN) == {"troubles": {NEW: Trouble(2.0, 1, 1000.0)}}
+    before = {"troubles": {NEW: Trouble(5.0, 2, 701.0), "gone": Trouble(1.0, 1, 700.0)}}
+    assert of_version(before, 60.0, n2=DOWN) == {"troubles": {NEW: Trouble(15.0, 3, 1000.0)}}
+
+
+def test_but_not_before_its_vote_nor_while_no_node_answers():
+    assert of_version() == of_version(n1=DOWN) == of_version(**NOBODY) == {}
+    assert of_version({"voted": {}}, n2=DOWN) == of_version({"targets": {}}, n2=DOWN) == {}
+
+
+@pytest.mark.parametrize(
+    ("memory", "keys", "earlier"),
+    [
+        ({"earlier_alarms": None}, {"n2": OUTSIDE}, ("CORRUPT", "NOSPACE")),
+        ({"earlier_alarms": None}, {}, ()),
+        ({"earlier_alarms": None, "voted": {NEW: 1.0}}, {"n2": OUTSIDE}, ()),
+        ({"earlier_alarms": None}, {"known": record(resumed=True)}, ("CORRUPT", "NOSPACE")),
+        ({"earlier_alarms": None}, UNKNOWN, None),
+        ({"earlier_alarms": ("old",)}, {"n2": OUTSIDE}, ("CORRUPT", "NOSPACE")),
+        ({"earlier_alarms": ("old",), "checked": (NEW,)}, {"n2": OUTSIDE}, ("old",)),
+        ({"earlier_alarms": ("old",)}, {"n2": OUTSIDE, **UNKNOWN}, ("old",)),
+        ({"earlier_alarms": ("old",)}, {}, ("old",)),
+    ],
+)
+def test_the_clusters_alarms_from_before_the_new_version_do_not_count(memory, keys, earlier):
+    found = of_version({"voted": {}, **memory}, n0=FULL, **keys)
+    assert found.get("earlier_alarms", memory["earlier_alarms"]) == earlier
+
+
+def test_nor_do_the_elections():
+    before = {"elections": (990.0,), "voted": {}}
+    assert (of_version(before, n2=OUTSIDE), of_version(before)) == ({"elections": ()}, {})
+    seen = observation("good0 new1 new1 > new1", n2=OUTSIDE)
+    assert verdict.remember_version(replace(STEADY, **before), seen, record(), 1.0).elections
+
+
+def fault(last=None, text=MIXED, known=None, limits=LIMITS, **keys):
+    """``Error: cause``, or empty."""
+    known = known or record()
+    found = verdict.find_fault(last or poll(), observation(text, known, **keys), known, limits)
+    return f"{found.error}: {found.cause}" if found else ""
+
+
+ALARM = poll(alarms=(Alarm("5xx", firing=True),))
+
+
+def test_the_teams_alarm_condemns_it_unless_it_cannot_be_undone():
+    assert fault() == ""
+    assert fault(ALARM).startswith("AlarmRang")
+    assert fault(ALARM, "new1 new1 new1", record(final=True)) == ""
+
+
+def test_a_fault_may_have_no_advice():
+    assert verdict.fault("DeploymentRefused", "it surges").advice == ""
+
+
+def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
+    back = poll({"elections": (1.0, 2.0, 3.0)}, phase=Phase.ROLLING_BACK)
+    assert fault(back) == ""
+    failures = tuple(TaskFailure(str(n), "it exited") for n in range(3))
+    assert fault(replace(back, failures=failures)).startswith("TasksDoNotStart: 3 new tasks")
+
+
+@pytest.mark.parametrize(
+    ("since", "known", "limits", "error"),
+    [
+        (990.0, record(), STATIC, "TwinsStarted"),
+        (991.0, record(), STATIC, ""),
+        (None, record(unfit="it surges"), STATIC, "TwinsStarted"),
+        (None, record(unfit="it surges"), LIMITS, "DeploymentRefused"),
+        (990.0, record(), LIMITS, "ClusterUnsupported"),
+    ],
+)
+def test_twins_and_what_else_cannot_be_guarded(since, known, limits, error):
+    last = poll({"unsupported_since": since})
+    assert fault(last, MIXED, known, limits, desired=2, **UNSUPPORTED).partition(":")[0] == error
+
+
+def test_an_unsupported_cluster_without_twins_says_why():
+    found = fault(poll({"unsupported_since": 900.0}), limits=STATIC, **UNSUPPORTED)
+    assert found == "ClusterUnsupported: It is odd."
+
+
+def test_data_are_lost_with_the_task_that_had_the_only_copy():
+    last, text = poll({"sole_copies": {"id-n1": ("orders",)}}), "good0 good0:failed new1 > new1"
+    lost = "DataLost: the task of n1 stopped with the only copy of orders"
+    assert fault(last, text, n1=DEAD) == lost
+    assert fault(last, text, limits=STATIC, n1=DEAD) == fault(poll(), text, n1=DEAD) == ""
+    assert fault(last, text, n1={"task": None}) == fault(last, n1=DOWN) == ""
+
+
+def test_ecs_may_give_it_up():
+    found = fault(text=f"good0 | {MIXED}", known=record("- new1"), given_up=["new1"])
+    assert found == "RolloutFailed: ECS gave up the deployment of s1: it broke"
+
+
+CRASHED = "good0 good0 new1:failed > new1"
+
+
+def crashed(voted, code=1, task=NEW):
+    return poll(
+        {"voted": dict.fromkeys(voted, 1.0)}, failures=(TaskFailure(task, "it exited", code),)
+    )
+
+
+def test_a_new_task_that_stops_after_its_vote_has_crashed():
+    said = (
+        "VoterCrashed: a new task of s0 stopped after it had got its vote: it exited, exit code 1"
+    )
+    assert fault(crashed([NEW]), CRASHED) == fault(crashed([]), CRASHED, n2=DEAD) == said
+    assert fault(crashed([]), CRASHED) == fault(crashed([]), MIXED) == ""
+    declared = {"cluster": {"membership": Membership.DECLARED}}
+    found = fault(crashed(["forgotten"], None, "forgotten"), **declared)
+    assert found == "VoterCrashed: a new task stopped after it was ready: it exited"
+
+
+def test_the_way_back_is_not_judged_unless_it_has_left_the_good_version():
+    known = record("good2", **RESTORING)
+    assert fault(crashed([NEW]), "good2 good2 new1 > good2", known) == ""
+    assert fault(crashed([NEW]), "good2 moved3 > moved3", known).startswith("VoterCrashed")
+    assert fault(crashed([NEW]), known=record(ungated=True)).startswith("VoterCrashed")
+
+
+def test_a_new_voter_may_be_unhealthy_for_a_minute():
+    def hanging(seconds, **keys):
+        return fault(poll({"troubles": {NEW: Trouble(seconds)}}), n2=DOWN, **keys)
+
+    said = "VoterUnhealthy: the new voter n2 was unhealthy for 60 s: it does not"
+    assert (hanging(59.0), hanging(60.0)) == ("", f"{said} answer")
+    assert hanging(60.0, n1=DOWN) == f"{said} follow a leader"
+
+
+def test_its_bake_may_begin_again_once():
+    found = [fault(poll({"bake": Bake(NEW, 1.0, setbacks=n)})) for n in (1, 2)]
+    assert [one.partition(":")[0] for one in found] == ["", "VoterUnhealthy"]
+
+
+def test_a_new_alarm_of_the_cluster_and_three_elections_endanger_it():
+    said = "ClusterInDanger: the cluster raised an alarm once the new version had joined: CORRUPT"
+    assert fault(n0=FULL) == said
+    for earlier in (None, ("CORRUPT", "NOSPACE")):
+        assert fault(poll({"earlier_alarms": earlier}), n0=FULL) == ""
+    assert fault(poll({"elections": (950.0, 990.0)})) == ""
+    said = "ClusterInDanger: the new version has joined, and there were 3 elections in 100 s"
+    assert fault(poll({"elections": (900.0, 950.0, 990.0)})) == said
+
+
+def test_a_new_node_without_room_counts_unless_the_cluster_had_that_before():
+    full = says(no_room="is full")
+    assert fault(n2=full) == "CopyNotWhole: the new node n2 is full"
+    assert fault(poll({"earlier_alarms": ("NOSPACE",)}), n2=full) == fault(n1=full) == ""
+
+
+def compared(odd, *, majority=True, spare=(), before=(), at=1000.0):
+    found = Comparison(Agreement.DIFFER, "keys", odd=odd, majority=majority, spare=spare)
+    tasks = frozenset((*OLD, NEW))
+    return poll({"copies": Compared(found, at, tasks, odd_before=frozenset(before))})
+
+
+@pytest.mark.parametrize(
+    ("last", "error"),
+    [
+        (compared(("n2",)), "CopyNotWhole"),
+        (compared(("n2",), before=["id-n2"], spare=("n2",)), "DeploymentHeld"),
+        (compared(("n1",), spare=("n1",)), ""),
+        (compared(("n1",)), "DeploymentHeld"),
+        (compared(("n2",), at=900.0), ""),
+        (compared(()), ""),
+    ],
+)
+def test_copies_that_differ_condemn_it_or_hold_it(last, error):
+    assert fault(last).partition(":")[0] == error
+    assert not fault(last).endswith(".")
+
+
+def short_lock(minutes, **more):
+    return {"locked_until": 1000.0 + minutes * 60, **more}
+
+
+def test_the_locks_of_outdated_tasks_must_not_run_out():
+    said = (
+        "LocksRunOut: ECS does not renew the lock of n0, n1, and will stop that voter in 1.5 hours"
+    )
+    assert fault(n0=short_lock(179.9), n1=short_lock(90)) == said
+    assert fault(n0=short_lock(9.001)).endswith("0.2 hours")
+    assert fault(n0=short_lock(180), n2=short_lock(1)) == ""
+    assert fault(n0=short_lock(1), limits=replace(LIMITS, roll_back_others=False)) == ""
+    assert fault(n1=short_lock(1, role=RaftRole.LEARNER)) == fault(n1={"locked_until": None}) == ""
+
+
+def test_they_are_named_in_order():
+    seen = observation(MIXED, n0=short_lock(1), n1=short_lock(1))
+    turned = replace(seen.facts.observation, nodes=seen.facts.observation.nodes[::-1])
+    seen = replace(seen, facts=replace(seen.facts, observation=turned))
+    assert "of n0, n1," in verdict.why_locks_run_out(seen)
+
+
+def test_a_node_has_node_minutes():
+    late = poll({"progress_at": 100.0}, waits_for="n2 does not answer.")
+    said = "NodeNotReplaced: no node was replaced for 15 minutes: n2 does not answer"
+    assert (fault(late, at=999.0), fault(late)) == ("", said)
+    automatic = {"can": replace(ETCD, automatic_promotion=True)}
+    assert fault(late, **NOBODY, **automatic).startswith("DeploymentHeld: no node answers")
+    assert fault(late, **NOBODY) == fault(late, n2=DOWN, **automatic) == said
+    assert fault(late, limits=STATIC, **NOBODY, **automatic) == said
+
+
+@pytest.mark.parametrize(
+    ("memory", "seconds"),
+    [
+        ({}, 3600),
+        ({"bake": Bake(NEW, 1.0)}, 3900),
+        ({"bake": Bake(NEW, 1.0, done=True), "baked": ("one", "other")}, 4200),
+    ],
+)
+def test_each_bake_adds_to_the_deadline(memory, seconds):
+    said = "DeadlinePassed: the deployment was still running after 60 minutes: "
+    assert [fault(poll(memory, waited=n)) for n in (seconds - 1, seconds)] == ["", said]
+
+
+@pytest.mark.parametrize(
+    ("known", "phase", "error"),
+    [
+        (record(), Phase.FROZEN, "DeploymentsFrozen"),
+        (record(), Phase.ROLLING_BACK, "DeadlinePassed"),
+        (record(ignores_freeze=True), Phase.REPLACING, "DeadlinePassed"),
+        (record(ungated=True), Phase.REPLACING, "DeadlinePassed"),
+    ],
+)
+def test_a_freeze_may_be_why_it_has_passed(known, phase, error):
+    seen = replace(observation(MIXED, known), frozen="It is Friday")
+    assert verdict.find_fault(poll(waited=3600, phase=phase), seen, known, LIMITS).error == error

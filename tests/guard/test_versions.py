@@ -1,0 +1,95 @@
+"""When two versions are the same, and which upgrades go one way."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.guard.decisions.versions import MINOR, PATCH, Image, OneWay, Version, differ
+from tests.guard.situations import each, version
+
+GOOD = version("good0")
+SIDECAR = Image("logs", "agent:1", "sha256:agent")
+
+
+def with_images(*images):
+    return replace(GOOD, images=images, deployment="other")
+
+
+@pytest.mark.parametrize(
+    ("other", "same", "differs"),
+    [
+        (version("good1"), True, False),
+        (version("copy1"), True, False),
+        (version("pin1"), True, False),
+        (version("good0", pulled=False), True, False),
+        (version("good1", pulled=False), False, False),
+        (version("moved1"), False, True),
+        (version("new1", pulled=False), False, True),
+        (version("tuned1"), False, True),
+        (with_images(Image("app", "mirror/etcd:v3.1", "sha256:good")), True, False),
+        (Version(GOOD.revision), False, False),
+        (Version("arn/app:4"), False, True),
+    ],
+)
+def test_two_versions_may_be_neither_the_same_nor_different(other, same, differs):
+    assert (GOOD.is_same(other), GOOD.differs(other)) == (same, differs)
+    assert (other.is_same(GOOD), other.differs(GOOD)) == (same, differs)
+
+
+def test_what_was_not_read_is_not_known():
+    assert (Image("app", "etcd").digest, Version("arn/app:1").keeps_data) == ("", False)
+
+
+def test_two_that_have_no_deployment_are_not_the_same_for_that():
+    assert not Version("arn/app:1").is_same(Version("arn/app:1"))
+
+
+def test_a_sidecar_counts():
+    both = with_images(*GOOD.images, SIDECAR)
+    assert both.differs(with_images(*GOOD.images, replace(SIDECAR, digest="sha256:other")))
+    assert both.is_complete
+    assert not with_images(*GOOD.images, replace(SIDECAR, digest="")).is_complete
+    assert not both.is_pinned
+    assert with_images(*GOOD.images, replace(SIDECAR, pinned=True)).is_pinned
+    assert not both.differs(GOOD)  # an older release has stored only one digest
+
+
+def test_only_a_tag_has_a_digest_that_is_worth_naming():
+    assert with_images(*GOOD.images, SIDECAR).digest_of_tag == "sha256:good"
+    named = with_images(Image("app", "etcd@sha256:good", "sha256:good"))
+    assert [one.digest_of_tag for one in (version("pin1"), named, with_images())] == [""] * 3
+
+
+def test_the_keys_are_stored_so_they_never_change():
+    assert (GOOD.key, GOOD.key_of_names) == ("04aa216694864cc2", "3490ab68a0aa3e4d")
+    assert version("good0", pulled=False).key == ""
+
+
+def test_the_key_of_the_images_ignores_their_order_and_the_settings():
+    turned = with_images(SIDECAR, *version("tuned1").images)
+    assert with_images(*GOOD.images, SIDECAR).key_of_images == turned.key_of_images
+    named = [version("good0", pulled=False), version("new1", pulled=False), version("moved1")]
+    assert len({one.key_of_images for one in (GOOD, *named)}) == 4
+
+
+def test_clusters_differ_by_any_service_that_both_have():
+    assert differ(each(version, "good0 new1"), each(version, "good0 good0"))
+    assert not differ(each(version, "good0 new1"), each(version, "good0"))
+
+
+@pytest.mark.parametrize(
+    ("numbers", "old", "new", "covered"),
+    [
+        (MINOR, "etcd:3.5.9", "etcd:3.6.0", True),
+        (MINOR, "quay.io/coreos/etcd:v3.9", "etcd:3.10-alpine", True),
+        (MINOR, "etcd:3.5.9", "etcd:3.5.10", False),
+        (PATCH, "etcd:3.5", "etcd:3.5.1", True),
+        (PATCH, "etcd:3.6.0", "etcd:3.5.9", False),
+        (PATCH, "etcd:3.6.0", "etcd:latest", False),
+        (PATCH, "etcd:latest", "etcd:3.6.0", False),
+        (PATCH, "ours:3.5.0", "ours:3.6.0", False),
+    ],
+)
+def test_an_upgrade_goes_one_way_by_the_numbers_of_its_tag(numbers, old, new, covered):
+    old, new = (with_images(SIDECAR, Image("app", name)) for name in (old, new))
+    assert OneWay(("etcd",), numbers, at_first_start=True).covers(old, new) is covered

@@ -1,0 +1,76 @@
+"""The half hour after a deployment."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.guard.decisions.watch import Watch, observed
+from tests.guard.observations import DOWN, observation, says
+
+THREE = "new1 new1 new1"
+TASKS = tuple(f"s0/new1/{n}" for n in range(3))
+WATCH = Watch("r-1", 2000.0, voters=TASKS)
+FAILED = replace(WATCH, failure="a task stopped")
+
+
+def after(watch, text=THREE, **keys):
+    seen = observation(text, **keys)
+    return observed(watch, seen.facts, seen.services)
+
+
+def test_it_ends_at_its_time():
+    assert (after(WATCH, at=1999.0), after(WATCH, at=2000.0)) == (WATCH, None)
+    assert after(WATCH, at=2000.0, n2=DOWN) is None
+    assert (WATCH.is_on(1.0), FAILED.is_on(1.0), WATCH.irreversible) == (True, False, False)
+
+
+def test_a_task_that_is_still_starting_has_not_failed():
+    first = Watch("r-1", 2000.0)
+    assert after(first, "new1 new1 new1 new1:failed", n2=DOWN) == replace(first, voters=TASKS[:2])
+
+
+def test_the_voters_are_in_order_so_that_nothing_is_stored_anew():
+    seen = observation("new1 | new1 | new1 | new1 | new1", n3=DOWN, n4=DOWN)
+    every = tuple(f"s{n}/new1/0" for n in range(5))
+    found = observed(replace(WATCH, voters=every), seen.facts, seen.services[::-1])
+    assert (found.voters, found.unwell) == (every, every[3:])
+
+
+def test_a_voter_that_stops_has_failed_unless_somebody_wanted_that():
+    assert after(WATCH, "new1 new1 new1:failed").failure == "a task of s0 stopped: it exited"
+    assert after(WATCH, "new1 new1 new1:stopping") == WATCH
+
+
+def test_a_voter_that_hangs_must_show_in_two_observations_that_are_apart():
+    once = after(WATCH, n2=DOWN)
+    assert once == replace(WATCH, unwell=TASKS[2:], unwell_at=1000.0)
+    assert after(once, at=1019.0, n2=DOWN) == once
+    assert after(once, at=1020.0, n2=DOWN).failure == "n2 of s0 does not answer"
+    assert after(once, at=1020.0, n1=DOWN) == replace(WATCH, unwell=TASKS[1:2], unwell_at=1020.0)
+    assert after(replace(once, unwell_at=900.0)) == replace(WATCH, unwell_at=900.0)
+    assert WATCH.unwell_at == 0
+
+
+def test_without_a_leader_one_that_does_not_answer_is_named_first():
+    once, leaderless = replace(WATCH, unwell=TASKS), says(leader=None)
+    found = after(once, n0=leaderless, n1=DOWN, n2=DOWN)
+    assert found.failure == "n1 of s0 does not follow a leader"
+
+
+def test_if_no_node_answers_the_fault_may_be_ours():
+    once = replace(WATCH, unwell=TASKS)
+    assert after(once, n0=DOWN, n1=DOWN, n2=DOWN) == once
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "kept"),
+    [
+        (THREE, {"at": 1999.0}, True),
+        (THREE, {"at": 2000.0}, False),
+        (THREE, {"at": 2000.0, "n2": DOWN}, True),
+        (f"{THREE} new1:failed", {"at": 2000.0}, True),
+        (f"{THREE} new1:stopping", {"at": 2000.0}, False),
+    ],
+)
+def test_a_failure_is_remembered_until_the_cluster_is_whole(text, keys, kept):
+    assert after(FAILED, text, **keys) == (FAILED if kept else None)
