@@ -394,6 +394,10 @@ def test_a_pinned_version_that_has_become_good_is_ours():
     assert found.state.pins == each(target, "pin1")
 
 
+def test_an_event_without_a_record_changes_nothing():
+    assert advance(state(), CRASHED, situation("good0")).state == state()
+
+
 def test_a_failure_outlasts_the_watch():
     for watch, left in ((FAILED, FAILED), (Watch("r-1", 2000.0), None)):
         assert advance(state(watch=watch), Unwatched(), situation("good0")).state.watch == left

@@ -520,7 +520,7 @@ def test_the_order_in_which_they_were_listed_does_not_matter():
 
 def test_only_a_voter_that_is_down_and_due_makes_room_for_a_learner_without_a_slot():
     taken = OUTSIDE | {"locked_until": LATER, "ready": False} | PINNED
-    assert step(f"{STEADY} good0", n1=LAGS, n2=LEARNS, n3=taken) != "remove n1"
+    assert step(SPARES, desired=4, n2=LAGS, n3=LEARNS, n4=taken) == "promote n3"
     assert step(SPARES, n1=UNLOCKED, n3=LEARNS, n4=taken) != "remove n1"
 
 

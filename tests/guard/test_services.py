@@ -194,6 +194,12 @@ def test_a_sidecar_does_not_make_a_revision_serve():
     assert serving_revision(found, None) == version("good0").revision
 
 
+def test_a_task_whose_revision_was_deleted_proves_no_image():
+    first, other = services("good0 good0 > new1 | fix2")
+    tasks = tuple(replace(one, version=Version("arn/app:3")) for one in other.tasks)
+    assert serving_revision([first, replace(other, tasks=tasks)], None) == "arn/app:1"
+
+
 def test_the_nodes_own_health_counts_if_it_is_known():
     found = services("pin2 good0 good0 new1 > new1")
     healthy = {one.arn for one in found[0].tasks[:3]}

@@ -95,8 +95,12 @@ def test_an_election_counts_for_five_minutes():
         "term": 8,
         "leader": OLD[1],
     }
-    assert of_cluster(poll({"term": 0}), term=0) == {}
-    assert of_cluster(poll(), term=0)["term"] == 0
+
+
+def test_a_declared_leader_has_no_term():
+    declared = {"cluster": {"membership": Membership.DECLARED}, "term": 0}
+    assert of_cluster(poll({"term": 0}), **declared) == {}
+    assert of_cluster(poll(), **declared)["term"] == 0
 
 
 @pytest.mark.parametrize(
