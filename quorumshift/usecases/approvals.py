@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from operator import attrgetter
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import (
@@ -85,7 +84,7 @@ class Approver:
     answers: HookAnswers
     handovers: Handovers
     clock: Clock
-    after_approval: Callable[[Pause], str] = attrgetter("then")
+    after_approval: Callable[[Pause], str]
 
     def waits(self, deployment: str) -> str:
         """Return the pause at which a running deployment waits for an approval, or empty."""

@@ -29,7 +29,8 @@ from tests.report.matching import fitting
 
 KEPT = ("rehearse", "--keep", "--rate", "20", "--output", "json")
 """The stage: a rehearsal that has deployed version 2 and stays up."""
-UP_SECONDS = 300.0
+UP_SECONDS = 720.0
+"""With two engines it deploys twice first, which takes over 200 s of processor time."""
 PROFILE = "[profile stage]\nregion = {region}\naws_access_key_id = a\naws_secret_access_key = b\n"
 
 
