@@ -12,7 +12,7 @@ from tests.rehearsal.stage import Stage, kept
 from tests.rehearsal.test_every_verb import found_by_doctor, while_nothing_runs
 from tests.rehearsal.test_rehearsal import ended_as_documented
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
 
 def test_codedeploy_deploys_and_then_ecs_does_under_the_same_load(
