@@ -21,7 +21,7 @@ FLAGS = {"shifts_traffic", "polls_in_function", "node_by_node"}
 READS_THE_GUARD = dict.fromkeys(
     (
         "quorumshift.guard.views.fleet",
-        *(f"quorumshift.cli.commands.{name}" for name in ("resume", "wait", "undo")),
+        *(f"quorumshift.cli.commands.{name}" for name in ("overrule", "resume", "wait", "undo")),
     ),
     frozenset({"node_by_node"}),
 )

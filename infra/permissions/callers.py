@@ -72,6 +72,14 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "cloudwatch:DescribeAlarms PutMetricAlarm DeleteAlarms",
         ("verify",),
     ),
+    ("unlock", "pause"): Needs(
+        "ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks GetTaskProtection "
+        "UpdateTaskProtection TagResource UntagResource dynamodb:GetItem PutItem "
+        "logs:CreateLogStream PutLogEvents lambda:InvokeFunction",
+        note="Only with the engine `rolling`; so does the `resume` that ends them. On the services "
+        "and their tasks, the guard's table, the evidence log group and `<name>-reconcile`. "
+        "`unlock` works with those of ECS alone.",
+    ),
     ("recover",): Needs(
         "lambda:InvokeFunction",
         note="On `<name>-recover` and `<name>-save-snapshot`. It can end a cluster's membership, "

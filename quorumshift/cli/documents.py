@@ -33,6 +33,7 @@ from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.rules import DueNode, Phase, Rule
+from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.install.changes import ResourceChange, StackEnding
 from quorumshift.ports.deployments import Hold
 from quorumshift.probe.questions import Finding, Left, Question
@@ -311,6 +312,7 @@ class _Stage(TypedDict):
 class _Held(TypedDict, total=False):
     hold: Hold | None
     risk: str
+    unlock: Unlock | None
     due: DuePlan | None
 
 
@@ -332,6 +334,7 @@ class Status(_Held):
     ``trouble``: why the cluster could not be observed, or empty.
     ``hold``: only with rolling deployments: the one that is held.
     ``risk``: only with rolling deployments: what the file or the percentages risk, or empty.
+    ``unlock``: only with rolling deployments: the nodes that the operator has released.
     ``due``: only with rolling deployments: the voters that AWS is going to stop.
     """
 
@@ -459,6 +462,24 @@ class _Unchanged(TypedDict):
     unchanged: bool
 
 
+class _Released(TypedDict):
+    """``released``: the ARNs of the tasks that have no lock now."""
+
+    released: list[str]
+
+
+class _Done(TypedDict):
+    """``message``: what was done, for a person."""
+
+    message: str
+
+
+class _Paused(_Done):
+    """``deployment``: its id."""
+
+    deployment: str
+
+
 _EXECUTION = Annotated[dict[str, Any], Together((Record, _Followed))]
 DOCUMENTS: Mapping[str, Any] = {
     "doctor": Diagnosis,
@@ -473,7 +494,9 @@ DOCUMENTS: Mapping[str, Any] = {
     "reject": Answer,
     "verify": Annotated[dict[str, Any], Together((Verdict, _Busy))],
     "stop": _EXECUTION | Annotated[dict[str, Any], Together((_Named, StopResult))],
-    "resume": _EXECUTION,
+    "pause": _Paused,
+    "unlock": Annotated[dict[str, Any], Together((Unlock, _Released))],
+    "resume": _EXECUTION | _Done,
     "rollback": _EXECUTION | Declined,
     "replace": Replaced,
     "recover": Recovered,

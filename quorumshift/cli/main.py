@@ -29,7 +29,9 @@ COMMANDS = {
     "reject": "roll back a deployment that waits for an approval",
     "verify": "run the Raft check of every deployment now",
     "stop": "stop a deployment and roll it back, at any stage",
-    "resume": "go on with a rolling deployment that is held",
+    "pause": "stop a rolling deployment before its next node",
+    "unlock": "overrule the guard, and let ECS stop some nodes",
+    "resume": "go on after a hold, a pause or an unlock",
     "rollback": "deploy the previous revision, or another one, again",
     "replace": "replace one node, without a deployment",
     "recover": "plan the recovery of a lost quorum, ask twice, and carry it out",
@@ -49,6 +51,7 @@ _SHARED_MODULES = {
     "approval": ("approve", "reject"),
     "build": ("synth", "package"),
     "install": ("install", "uninstall"),
+    "overrule": ("unlock", "pause"),
     "status": ("status", "verify", "history", "report"),
     "tooling": ("schema", "complete"),
     "undo": ("stop", "rollback"),
@@ -69,7 +72,7 @@ _ELSEWHERE = {
 _WEAKENING = frozenset(
     {
         *("--confirm", "--ignore-alarms", "--no-approval", "--no-irreversible", "--no-snapshot"),
-        *("--now", "--override-freeze", "--replace", "--yes"),
+        *("--now", "--override-freeze", "--replace", "--skip", "--yes"),
     }
 )
 """Options that switch a safeguard off. They are never suggested: a guess is pasted unread."""

@@ -11,12 +11,14 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.data import to_json
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Policy
     from quorumshift.domain.cluster.state import ClusterState
+    from quorumshift.domain.recovery.gaps import Gap
     from quorumshift.domain.request.preview import Preview
     from quorumshift.ports.deployments import Hold
     from quorumshift.report.forecast import Change, PlanPreview
@@ -60,6 +62,10 @@ class Views:
         from quorumshift.report.nodes import count_line, node_rows
 
         return node_rows(seen, policy, deploying=deploying), count_line(seen)
+
+    def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
+        """The key ``gaps`` of ``status``, and ``next`` if the engine knows better what to do."""
+        return {"gaps": to_json(gaps)}
 
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None

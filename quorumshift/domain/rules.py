@@ -37,6 +37,8 @@ class Rule(StrEnum):
     BAD_VERSION = "bad-version"
     HELD = "held"
     NOT_FOLLOWED = "not-followed"
+    UNLOCKED = "unlocked"
+    PAUSED = "paused"
     STABILISING = "stabilising"
     CHECKS = "checks"
     BAKING = "baking"
@@ -55,6 +57,17 @@ class Rule(StrEnum):
     BACKOFF = "backoff"
 
 
+RISKS_OF_SKIPPING = {
+    Rule.STABILISING: "a node may be given up just after an election, or while another one flaps",
+    Rule.CHECKS: "your own checks no longer try the new nodes",
+    Rule.BAKING: "a version that fails after some minutes may be on every node by then",
+    Rule.FREEZE: "the nodes are replaced during the freeze",
+    Rule.COPY_ALARM: "a sound copy may be given up while another one is damaged",
+    Rule.NO_ROOM: "a node may be given up while another has no room for its copy",
+    Rule.COPIES_UNKNOWN: "the only whole copy may be given up, because nobody has compared them",
+    Rule.COPIES_DIFFER: "the only copy that has every write may be given up",
+}
+"""The rules that ``resume --skip`` passes, with what that risks. The others keep the quorum."""
 _UNDOING = (Rule.SERVICE_MISSING, Rule.BAD_VERSION, Rule.HELD, Rule.NOT_FOLLOWED)
 
 

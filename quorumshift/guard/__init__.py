@@ -11,6 +11,7 @@
 ``starting``    begins a deployment
 ``reconciler``  guards the cluster while no execution does
 ``commands``    reads for ``status`` and ``plan``, and does ``stop``
+``overruling``  does ``unlock`` and ``pause``
 ``views``       messages, and what the commands and the page show
 ==============  ==============================================================================
 """

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import math
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -10,7 +11,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of, described
 from quorumshift.adapters.aws.client import chunks, code, every, message, missing_action
 from quorumshift.adapters.aws.ecs.instances import has_static_port
 from quorumshift.adapters.aws.ecs.service import (
@@ -24,7 +25,7 @@ from quorumshift.adapters.aws.ecs.service import (
 from quorumshift.adapters.connection import endpoint
 from quorumshift.domain.cluster.observation import Colour, RaftView
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
-from quorumshift.domain.errors import DeploymentRefused, MissingResource, Transient
+from quorumshift.domain.errors import ChangeRefused, DeploymentRefused, MissingResource, Transient
 from quorumshift.domain.text import one_line
 from quorumshift.guard import images
 from quorumshift.guard.decisions.services import RanTask, ServiceState, ServiceTasks, Target
@@ -252,6 +253,18 @@ class Fleet:
             raise Transient(f"ECS does not show the new deployment of {service} yet; try again")
         return primary
 
+    def tag(self, service: ServiceState, tags: Mapping[str, str]) -> None:
+        """Set tags of a service. Raises ``ChangeRefused``."""
+        listed = [{"key": key, "value": value} for key, value in tags.items()]
+        try:
+            self._ecs.tag_resource(resourceArn=service.described["serviceArn"], tags=listed)
+        except ClientError as error:
+            if missing_action(error):
+                raise
+            raise ChangeRefused(
+                f"ECS refused the tag {next(iter(tags))} on {service.name}: {message(error)}"
+            ) from error
+
     def abandon(self, service: str) -> bool:
         """Have ECS roll back the service's running deployment. Returns whether there was one."""
         which: dict[str, Any] = {"cluster": self._cluster, "service": service}
@@ -278,6 +291,18 @@ class NamedAlarms:
     def describe(self) -> tuple[Alarm, ...]:
         """Read the state of each."""
         return alarms_of(self.cloudwatch, AlarmConfiguration(self.names, off=False))
+
+    def firing_since(self) -> dict[str, float]:
+        """Return each one that fires, with when it began to, in epoch seconds."""
+        firing = (
+            one for one in described(self.cloudwatch, self.names) if one["StateValue"] == "ALARM"
+        )
+        times = {
+            one["AlarmName"]: one.get("StateTransitionedTimestamp")
+            or one.get("StateUpdatedTimestamp")
+            for one in firing
+        }
+        return {name: at.timestamp() if at else math.inf for name, at in times.items()}
 
 
 class NamedMembers:

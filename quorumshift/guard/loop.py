@@ -28,6 +28,7 @@ from quorumshift.guard.decisions.decision import Decision, decide, place_of
 from quorumshift.guard.decisions.events import Straggling, Updated
 from quorumshift.guard.decisions.identity import Identity, identity_of, recognised
 from quorumshift.guard.decisions.memory import MOST_ITEMS, WAIT, DoneStep, Limits, Observation, Poll
+from quorumshift.guard.decisions.outage import outage
 from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import ServiceState
 from quorumshift.guard.decisions.state import State
@@ -54,8 +55,10 @@ _SOON = 0.01
 """The shortest pause. None would keep a poll from ending with its news."""
 _FRESH_SECONDS = 5.0
 """No step is done on an older observation."""
-_WAITS_FOR_TIME = (Rule.STABILISING, Rule.BAKING, Rule.APPROVAL, Rule.FREEZE)
+_WAITS_FOR_TIME = (Rule.STABILISING, Rule.BAKING, Rule.APPROVAL, Rule.FREEZE, Rule.PAUSED)
 """While one of these holds, an invocation describes unchanged tasks only once."""
+OUTAGE_SECONDS = 45.0
+"""An election, or the restart of a server, is over sooner."""
 _ALL = tuple(StepKind)
 _MOST_EARLY = 60
 """How many polls of an execution may end before their time."""
@@ -231,6 +234,9 @@ class Guard:
         fleet, settings = self.deployments.fleet, self.settings
         roster, each = fleet.tasks(services, deploying=follows, read=read)
         cluster = self.observer.of_roster(roster)
+        state = state.heeding(services, cluster.at)
+        if unlock := state.unlocked(cluster.at):
+            each = unlock.marking(each)
         if not (follows or any(one.outdated for one in each)):
             cluster = wait_after_scale_in(cluster, roster.scaled_in, settings.policy)
         facts = derive_facts(cluster, self.dialect, settings.policy)
@@ -316,7 +322,7 @@ class Guard:
             if poll.rule is Rule.FREEZE:
                 text = f"{seen.frozen}. It goes on afterwards."
                 poll = self._notify_once(poll, FROZEN, "paused", text)
-            poll = self._warn_of_waits(poll, record)
+            poll = self._warn_of_outage(self._warn_of_waits(poll, record), seen)
         return poll, self._pause(poll, at_rest=move.at_rest)
 
     def _if_table_answers(self, poll: Poll, write: Callable[[], None]) -> Poll:
@@ -352,7 +358,7 @@ class Guard:
             return min(PAUSE, max(_SOON, stable_at - now))
         if at_rest and poll.rule is Rule.BAKING and memory.bake:
             return min(_BAKING, max(_SOON, memory.bake.since + self.limits.bake_seconds - now))
-        if at_rest and poll.rule in (Rule.APPROVAL, Rule.FREEZE):
+        if at_rest and poll.rule in (Rule.APPROVAL, Rule.FREEZE, Rule.PAUSED):
             return IDLE
         changed = (poll.cache.changed_at if poll.cache else now, *(s.at for s in poll.steps[-1:]))
         if now - max(changed) >= IDLE:
@@ -372,7 +378,7 @@ class Guard:
         checked = (*poll.memory.checked, str(node.task))
         joined = "is ready" if poll.cluster and poll.cluster.declared else "has got its vote"
         found = HookResult(f"Node {len(checked)}", True, f"{node.address} {joined}.")
-        if own := self.own_checks:
+        if (own := self.own_checks) and Rule.CHECKS not in record.skips:
             url = f"http://{node.address}:{self.settings.port}"
             found = replace(own, test_url=url).ask(record.deployment(), found)
         poll = self._if_table_answers(poll, lambda: self.store.evidence.write(record.id, found))
@@ -403,6 +409,16 @@ class Guard:
                 )
                 poll = self._notify_once(poll, tool, "takes long", text)
         return poll
+
+    def _warn_of_outage(self, poll: Poll, seen: Observation) -> Poll:
+        """Name the command that lets a fix in, if the locks keep it from nodes that are down."""
+        since, found = poll.memory.down_since, outage(seen.facts.observation, seen.tasks)
+        if since is None or seen.at - since < OUTAGE_SECONDS or not (found and found.waiting):
+            return poll
+        text = f"{found.text(seen.services)} The rules release no node now. Next: {found.advice}."
+        return self._notify_once(
+            poll, f"down {found.waiting}", "waits for nodes that are down", text
+        )
 
     def _notify_once(
         self, poll: Poll, key: str, title: str, text: str, pause: Pause | None = None

@@ -36,13 +36,16 @@ from quorumshift.guard.decisions.events import AtRest, Condemned, Orphaned, Unwa
 from quorumshift.guard.decisions.life import ORPHANED
 from quorumshift.guard.decisions.memory import Observation, Poll
 from quorumshift.guard.decisions.nodes import health_text
+from quorumshift.guard.decisions.outage import Outage, outage, with_advice
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status, id_for
 from quorumshift.guard.decisions.services import Services, unsettled
 from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.verdict import why_locks_run_out
 from quorumshift.guard.decisions.watch import PAUSE_SECONDS, WATCH_SECONDS
-from quorumshift.guard.loop import IDLE, LONGEST_POLL, Guard
+from quorumshift.guard.loop import IDLE, LONGEST_POLL, OUTAGE_SECONDS, Guard
 from quorumshift.guard.starting import FOLLOW, RESTART, owner_of
+from quorumshift.guard.views.messages import GuardMessages
 from quorumshift.names import WATCH
 from quorumshift.usecases.periodic import PeriodicResult
 
@@ -118,6 +121,8 @@ class Reconciler:
         stored = guard.store.load(migrates=True)
         record = stored.record
         followed = bool(record and record.is_open and self.deploys.last("RUNNING").running)
+        if followed:
+            self._announce(stored)
         if followed and not scheduled:
             return PeriodicResult(("followed",))
         no_cluster = self.bootstrapper.ensure() if self.bootstrapper else ""
@@ -136,7 +141,7 @@ class Reconciler:
             found = self._start_repair(found)
         elif _is_watched(seen):
             found = self._start_watch(found)
-        if maintains and not (no_cluster or seen.missing):
+        if maintains and not (no_cluster or seen.missing or seen.unlock):
             found = self._maintain(found, seen)
         return self._report(found, seen, quiet=bool(no_cluster)) if scheduled else found
 
@@ -144,6 +149,7 @@ class Reconciler:
         """Store what an observation adds to the state, and report a voter that has failed just
         after its deployment. Returns the observation with the new state."""
         deployments = self.guard.deployments
+        self._announce(seen.state)
         if seen.missing or not seen.services:
             return seen
         state = deployments.outcome(seen.state, AtRest(seen.facts, steady), seen.services).state
@@ -155,6 +161,31 @@ class Reconciler:
             self.alerter.notify_once(f"failed-late-{watch.deployment}", found)
         deployments.save(stored, state)  # if another was faster, the next observation will do
         return replace(seen, state=state)
+
+    def _announce(self, state: State) -> None:
+        """Record and report an unlock, and its end."""
+        if not (unlock := state.unlock):
+            return
+        messages = GuardMessages(self.guard.settings.service)
+        if unlock.is_on(self.guard.clock.now()):
+            cause, found = f"unlocked-{unlock.until:.0f}-{unlock.nodes}", messages.unlocked(unlock)
+        else:
+            cause, found = f"relocked-{unlock.since:.0f}", messages.relocked(unlock)
+        if not self.alerter.sent.was_sent(cause):
+            self.guard.store.journal(Unlock, "unlocks").write(unlock)
+            self.alerter.notify_once(cause, found)
+
+    def _outage(self, seen: Observation) -> Outage | None:
+        static = not (self.guard.limits.managed or seen.missing)
+        return outage(seen.facts.observation, seen.tasks) if static else None
+
+    def _report_outage(self, seen: Observation) -> None:
+        """Once a day for the same nodes."""
+        if found := self._outage(seen):
+            down = "+".join(sorted((*found.mute, *found.gone)))
+            messages = GuardMessages(self.guard.settings.service)
+            message = messages.down(found, seen.services)
+            self.alerter.notify_once(f"down-{down}-{seen.at // SAME_PROBLEM_SECONDS:.0f}", message)
 
     def _is_steady(self, seen: Observation) -> bool:
         """Whether a held version runs on the same healthy voters as in the last periodic run."""
@@ -245,6 +276,10 @@ class Reconciler:
             stuck = idle >= guard.settings.policy.settle_deadline_seconds
             if stuck and guard.limits.managed and find_lost_quorum(seen.facts.observation):
                 self.alerter.report_unreconciled(seen.facts.observation, "")
+            down = (poll.memory.down_since or seen.at) if self._outage(seen) else None
+            poll = replace(poll, memory=replace(poll.memory, down_since=down))
+            if down and seen.at - down >= OUTAGE_SECONDS:
+                self._report_outage(seen)
             if stuck or not decision.move.pending or clock.now() >= until:
                 break
             clock.sleep(pause)
@@ -261,7 +296,11 @@ class Reconciler:
         if not (state.changed(services) or _held(seen) or (record and record.is_open)):
             return found
         if record and record.holds(services) and not (record.frozen and not seen.frozen):
-            why = scheduled and (why_locks_run_out(seen) or self.maintainer.why_hold_must_end())
+            why = (
+                scheduled
+                and not seen.unlock
+                and (why_locks_run_out(seen) or self.maintainer.why_hold_must_end())
+            )
             if not (why and self._ends_hold(seen, Condemned(record.id, why, urgent=True))):
                 return found
             text = f"Deployment {record.id} was held, and is rolled back now: {why}."
@@ -355,8 +394,9 @@ class Reconciler:
         if cluster.unsupported:
             cause = " ".join(cluster.unsupported).rstrip(". ")
             yield Gap("unsupported", cause, "run `quorumshift status`")
-        if seen.services:
-            yield from find_gaps(cluster, self.guard.settings.policy)
+        down = self._outage(seen)
+        for gap in find_gaps(cluster, self.guard.settings.policy) if seen.services else ():
+            yield gap if self.guard.limits.managed else with_advice(gap, down)
 
     def _gaps_of_hold(self, seen: Observation) -> Iterator[Gap]:
         if not (record := _held(seen)):

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
     from quorumshift.config.settings import Settings
+    from quorumshift.guard.decisions.unlocking import Unlock
     from quorumshift.guard.images import Pinner
     from quorumshift.guard.store import Store
 
@@ -112,6 +113,11 @@ class RollingDeployments:
         record = state.record and replace(state.record, versions=each(state.record.versions))
         earlier = tuple(replace(one, versions=each(one.versions)) for one in state.earlier)
         return replace(state, record=record, good=each(state.good), earlier=earlier)
+
+    def unlock_now(self) -> Unlock | None:
+        """The nodes that the operator has released."""
+        now = self.clock.now()
+        return self.state().heeding(self.fleet.services(), now).unlocked(now)
 
     def newest(self) -> Record | None:
         """The record that began last."""

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from quorumshift.domain.data import table
 from quorumshift.domain.errors import DeploymentActive
@@ -23,6 +23,7 @@ from quorumshift.ports.deployments import LastExecution
 
 if TYPE_CHECKING:
     from quorumshift.domain.execution_state import DeployState
+    from quorumshift.guard.fleet import NamedAlarms
     from quorumshift.guard.records import RollingDeployments
     from quorumshift.ports.deployments import AlarmReader, ExecutionSequence
 
@@ -82,7 +83,7 @@ def continues(deployments: RollingDeployments, state: DeployState) -> bool:
 
 def requested(state: DeployState, alarms: AlarmReader) -> Requested:
     """Return the event with which this execution begins its deployment."""
-    watched = () if state.request.ignore_alarms else alarms.describe()
+    firing = {} if state.request.ignore_alarms else cast("NamedAlarms", alarms).firing_since()
     return Requested(
         execution=state.execution.id,
         request=replace(state.request, follow=bool(state.data.get(FOLLOW))),
@@ -91,7 +92,8 @@ def requested(state: DeployState, alarms: AlarmReader) -> Requested:
         irreversible=state.irreversible,
         unfit=state.revision.unfit,
         due={task: Due(why) for task, why in table(state.data, DUE).items()},
-        firing=tuple(one.name for one in watched if one.firing),
+        firing=tuple(firing),
+        firing_since=firing,
     )
 
 

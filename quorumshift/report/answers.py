@@ -7,8 +7,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.data import table
+from quorumshift.domain.data import from_json, table
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
+from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.report.reading import is_declared
 
 Status = Mapping[str, Any]
@@ -25,7 +26,7 @@ def answers(found: Status) -> dict[str, Any]:
     return {
         "quorum": quorum,
         "tolerance": tolerance if quorum else None,
-        "next": _next(found, quorum),
+        "next": found.get("next") or _next(found, quorum),
     }
 
 
@@ -46,7 +47,9 @@ def answer_rows(found: Status) -> list[tuple[str, str]]:
     else:
         why = "no leader is confirmed" if evidence else "the cluster cannot be observed"
         quorum, tolerance = f"unknown: {why}", "unknown"
-    return [("quorum", quorum), ("tolerance", tolerance), ("next", said["next"])]
+    unlock = from_json(Unlock, found["unlock"]).text if found.get("unlock") else ""
+    rows = [("quorum", quorum), ("tolerance", tolerance), ("next", said["next"])]
+    return [("unlocked", unlock), *rows] if unlock else rows
 
 
 def _next(found: Status, quorum: bool | None) -> str:
@@ -55,7 +58,8 @@ def _next(found: Status, quorum: bool | None) -> str:
     if found["cluster"] is None:
         return "run `quorumshift doctor`"
     if quorum is False:
-        return "stop no task, and run `quorumshift recover`; it asks before it acts"
+        (fix,) = (str(gap["fix"]) for gap in found["gaps"] if gap["code"] == QUORUM_LOST)
+        return f"{fix}; it asks before it acts" if "recover" in fix else fix
     if found.get("hold") and not execution:
         return str(found["hold"]["ways"])
     if deployment.get("waits"):

@@ -36,6 +36,18 @@ def when(seconds: float) -> datetime:
     return datetime.fromtimestamp(seconds, UTC)
 
 
+class Alarms(set):
+    """The names of those that fire. ``since``: when each began to."""
+
+    def __init__(self, now: Callable[[], float]) -> None:
+        self._now, self.since = now, {}
+
+    def add(self, name: str) -> None:
+        if name not in self:
+            self.since[name] = self._now()
+        super().add(name)
+
+
 class Aws:
     """``messages``: what people were told, and when; ``unserved``: those that say who serves, and
     came while users were led to nobody. ``suspended``, ``tags``: of the scalable target.
@@ -53,7 +65,7 @@ class Aws:
         self.tags: dict[str, str] = {}
         self.logs = Logs(lambda: hub.now)
         self.tables = Tables()
-        self.alarms: set[str] = set()
+        self.alarms = Alarms(lambda: self._hub.now)
         self.listens = True
         self.source = Source(hub)
         self.operations: dict[str, dict[str, Operation]] = {
@@ -345,6 +357,7 @@ class Aws:
                     "AlarmName": name,
                     "StateValue": "ALARM" if name in self.alarms else "OK",
                     "StateReason": "Threshold Crossed",
+                    "StateTransitionedTimestamp": when(self.alarms.since.get(name, 0)),
                 }
                 for name in AlarmNames
             ]

@@ -106,12 +106,12 @@ def test_a_node_with_other_images_bakes_next():
         (7, 0, {"leader": "n2"}, False),
         (7, 0, {}, True),
         (6, 0, {"leader": "n2"}, True),
-        (None, 1, {}, False),
-        (None, 2, {}, True),
+        (None, 0, {}, False),
+        (None, 1, {}, True),
         (7, 2, {"n2": DOWN}, False),
     ],
 )
-def test_it_begins_again_after_a_lost_leadership_or_two_bad_observations(
+def test_it_begins_again_after_a_lost_leadership_or_an_unhealthy_time(
     term, observations, keys, again
 ):
     troubles = {NEW: Trouble(1.0, observations)}

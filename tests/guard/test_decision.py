@@ -14,11 +14,12 @@ from quorumshift.domain.rules import Phase, Rule
 from quorumshift.guard.decisions import verdict
 from quorumshift.guard.decisions.copies import Compared
 from quorumshift.guard.decisions.decision import decide, place_of
-from quorumshift.guard.decisions.memory import WAIT, Bake, DoneStep, Limits, Poll
+from quorumshift.guard.decisions.memory import WAIT, Bake, DoneStep, Limits, Poll, Trouble
 from quorumshift.guard.decisions.record import Status
 from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.versions import MINOR, OneWay
-from tests.guard.observations import DOWN, LATER, LEARNS, OUTSIDE, UNLOCKED, observation
+from tests.guard.observations import DOWN, LATER, LEARNS, OUTSIDE, UNLOCKED, observation, says
 from tests.guard.situations import each, record, target, version
 
 BEGUN = "good0 > new1 | good0 > new1 | good0 > new1"
@@ -334,7 +335,7 @@ def test_the_first_fault_stays():
 
 
 def test_it_adds_up_the_time_in_which_a_new_voter_is_unhealthy():
-    memory = {"voted": {FIRST: 1.0}}
+    memory = {"voted": {FIRST: 1.0}, "missed": (FIRST,)}
     assert decided(ONE, memory=memory, n2=DOWN).poll.memory.troubles[FIRST].seconds == 1
     later = decided(ONE, memory=memory, poll={"at": 1001.0}, n2=DOWN)
     assert later.poll.memory.troubles[FIRST].seconds == 0
@@ -505,6 +506,83 @@ def test_an_execution_takes_the_tasks_from_its_cache_only_while_it_waits():
         replace(found, state=State()),
     )
     assert not any(one.only_waits(seen) for one in others)
+
+
+# The operator's word
+
+
+def unlocked(text, known=None, *services, **more):
+    known, unlock = known or three(), Unlock(900.0, 2000.0, dict.fromkeys(services or ["s9"], ()))
+    tasks = unlock.marking(observation(text, desired=1).tasks)
+    seen = {
+        "state": replace(State.of(known), unlock=unlock),
+        "tasks": tasks,
+        **more.pop("seen", {}),
+    }
+    return decided(text, known, seen=seen, **more)
+
+
+def test_while_nodes_are_unlocked_it_releases_only_those():
+    assert step(unlocked(BEGUN)) is step(unlocked(BACK, turned())) is Rule.UNLOCKED
+    released = {"steps": (DoneStep(999.0, StepKind.RELEASE, "n0", ""),)}
+    limits = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
+    assert step(unlocked(BEGUN, None, "s2", poll=released, limits=limits)) == "release n2"
+    assert unlocked(ALL, None, "s2", n2=UNLOCKED).poll.phase is Phase.DEPLOYED
+
+
+def test_and_passes_no_verdict():
+    memory = {"troubles": {FIRST: Trouble(99.0)}, "elections": (1.0,), "progress_at": 0.0}
+    found = unlocked(ONE, memory=memory, seen={"alarms": (Alarm("5xx", firing=True),)}).poll
+    assert (found.meaning, found.memory.troubles, found.memory.elections) == (WAIT, {}, ())
+    assert found.memory.progress_at == 1000.0
+    assert unlocked(ONE, poll={"deadline": 60}).poll.meaning.error == verdict.HELD
+    assert not unlocked(STRAGGLES, turned()).rolls_back
+
+
+def test_an_outage_counts_against_no_nodes_time():
+    def memory(since, limits=STATIC, **keys):
+        found = decided(BEGUN, limits=limits, memory={"down_since": since}, **keys).poll.memory
+        return found.down_since, found.progress_at
+
+    down = {"n1": DOWN, "n2": DOWN}
+    assert (memory(None, **down), memory(950.0, **down)) == ((1000.0, 900.0), (950.0, 900.0))
+    assert (memory(950.0), memory(None, MANAGED, **down)) == ((None, 1000.0), (None, 900.0))
+
+
+def test_a_pause_holds_the_next_node_and_not_the_end():
+    assert step(decided(ONE, three(paused="kim"))) is Rule.PAUSED
+    assert decided(ALL, three(paused="kim")).poll.phase is Phase.DEPLOYED
+
+
+@pytest.mark.parametrize(
+    ("rule", "keys"),
+    [
+        (Rule.STABILISING, {"memory": {"steady_since": 999.0}}),
+        (Rule.BAKING, {"limits": BAKES, "memory": {"bake": Bake(FIRST, 990.0, 7)}, "leader": "n2"}),
+        (Rule.FREEZE, {"seen": {"frozen": "It is Friday"}}),
+        (Rule.COPY_ALARM, {"n0": says(damaged=("id-n2",))}),
+        (Rule.NO_ROOM, {"n2": says(no_room="is full"), "memory": {"earlier_alarms": ("full",)}}),
+        (Rule.COPIES_UNKNOWN, {"limits": COMPARES, "memory": compared(ONE, Agreement.UNKNOWN)}),
+    ],
+)
+def test_a_rule_that_is_skipped_holds_no_node(rule, keys):
+    assert step(decided(ONE, **keys)) is rule
+    found = decided(ONE, three(skips=(rule,)), **keys)
+    assert (step(found).split()[0], found.poll.phase) == ("release", Phase.REPLACING)
+    assert found.poll.deployment.stages[0].status == "done"
+
+
+def test_the_copies_are_compared_all_the_same():
+    known, differ = three(skips=(Rule.COPIES_UNKNOWN, Rule.COPIES_DIFFER)), Agreement.DIFFER
+    assert decided(ONE, known, COMPARES).move.compare
+    assert step(decided(ONE, known, COMPARES, memory=compared(ONE, differ, "n2"))) == "release n1"
+    found = decided(ALL, known, COMPARES, memory=compared(ALL, differ, "n2"))
+    assert found.poll.phase is Phase.DEPLOYED
+
+
+def test_a_rollback_may_skip_its_bake_too():
+    found = decided(BACK, turned(skips=(Rule.BAKING,)), BAKES, poll=FAILED)
+    assert step(found) == "release n2"
 
 
 # Without an execution

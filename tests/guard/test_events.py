@@ -5,20 +5,25 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.events import (
     AtRest,
     Completed,
     Condemned,
     Observed,
     Orphaned,
+    Paused,
+    Skipping,
     Stopped,
     Straggling,
     Stuck,
+    Unlocked,
     Unwatched,
     Updated,
 )
 from quorumshift.guard.decisions.life import advance
 from quorumshift.guard.decisions.record import Status
+from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.versions import MINOR, OneWay
 from quorumshift.guard.decisions.watch import Watch
 from tests.guard.situations import each, record, situation, target, version
@@ -367,6 +372,31 @@ def test_a_deployment_whose_execution_has_ended(last, keys, text, status):
 
 def test_the_rollback_that_ecs_began_for_it_is_left_to_a_later_execution():
     assert after(record(), Orphaned("r-1"), "new1 > good0").status is SUPERSEDED
+
+
+# The operator's word
+
+UNLOCK = Unlock(900.0, 2000.0, {"s0": ()}, "kim")
+
+
+def test_while_nodes_are_unlocked_only_the_operator_rolls_back():
+    def sent(last, event):
+        known = advance(state(record=last), Unlocked(UNLOCK), situation(MIXED)).state
+        return advance(known, event, situation(MIXED))
+
+    held = sent(record(), URGENT).state.record
+    assert held.status is HELD
+    assert held.message.startswith("it crashed. It is not rolled back, because kim has unlocked s0")
+    assert not sent(turned(), Straggling("r-1")).rolls_back
+    assert sent(record(), Stopped("r-1")).rolls_back
+
+
+def test_only_what_goes_forward_is_paused_and_only_what_is_unfinished_skips_a_rule():
+    pause, skip = Paused("r-1", "kim"), Skipping("r-1", Rule.BAKING)
+    assert [after(one, pause, MIXED).paused for one in (record(), turned())] == ["kim", ""]
+    assert after(record(skips=(Rule.BAKING,)), skip, MIXED).skips == (Rule.BAKING,)
+    assert after(on_hold(), skip, MIXED).skips == (Rule.BAKING,)
+    assert after(record(status=SUCCEEDED), skip, MIXED).skips == ()
 
 
 # The end, and afterwards

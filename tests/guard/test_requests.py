@@ -7,7 +7,7 @@ import pytest
 from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.request.request import Request
-from quorumshift.domain.rules import Due
+from quorumshift.domain.rules import Due, Rule
 from quorumshift.guard.decisions.events import Requested
 from quorumshift.guard.decisions.life import advance
 from quorumshift.guard.decisions.record import Status, id_for
@@ -237,3 +237,17 @@ def test_only_the_operator_may_go_on_with_it():
 
 def test_nothing_is_taken_over_once_ecs_is_back_at_the_good_version():
     assert not begun(requested(), "good0", held(converted="s0", held_at=())).converted
+
+
+def test_a_skipped_rule_stays_skipped_only_if_the_operator_resumes_that_deployment():
+    known = held(skips=(Rule.BAKING,))
+    assert begun(followed(automatic=False), MIXED, known).skips == (Rule.BAKING,)
+    assert begun(followed(), MIXED, known).skips == begun(requested(), MIXED, known).skips == ()
+
+
+def test_an_alarm_counts_unless_it_fired_before_ecs_began_to_deploy():
+    since = {"firing_since": {"old": 99.0, "new": 100.0, "later": 150.0}}
+    assert begun(followed("fix", event=since), "good0 new1 > fix2").excused == ("old",)
+    assert begun(followed("fix", event=since), "good0 new1 > fix2", held(bad=())).excused == ()
+    assert begun(requested(event=since, when_busy="replace"), MIXED).excused == ()
+    assert begun(followed("good", event={"firing_since": {"old": 0.0}})).excused == ()

@@ -8,7 +8,7 @@ from quorumshift.domain.cluster.copies import Agreement, Comparison
 from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.rules import Phase
+from quorumshift.domain.rules import Phase, Rule
 from quorumshift.guard.decisions import verdict
 from quorumshift.guard.decisions.copies import Compared
 from quorumshift.guard.decisions.memory import Bake, DoneStep, Limits, Memory, Poll, Trouble
@@ -33,6 +33,7 @@ STEADY = Memory(
 )
 LIMITS = Limits(managed=True, node_seconds=900, bake_seconds=300, roll_back_others=None)
 STATIC = replace(LIMITS, managed=False)
+MISSED = {"missed": (NEW,)}
 NOBODY = {"n0": DOWN, "n1": DOWN, "n2": DOWN}
 UNSUPPORTED = {"cluster": {"unsupported": ("It is odd.",)}}
 UNKNOWN = {"cluster": {"membership": Membership.UNKNOWN}}
@@ -139,9 +140,10 @@ def of_version(memory=None, gap=2.0, known=None, **keys):
     return changes(before, after)
 
 
-def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up():
-    assert of_version(n2=DOWN) == {"troubles": {NEW: Trouble(2.0, 1, 1000.0)}}
-    before = {"troubles": {NEW: Trouble(5.0, 2, 701.0), "gone": Trouble(1.0, 1, 700.0)}}
+def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_observation():
+    assert (of_version(n2=DOWN), of_version(MISSED)) == (MISSED, {"missed": ()})
+    assert of_version(MISSED, n2=DOWN) == {"troubles": {NEW: Trouble(2.0, 1, 1000.0)}}
+    before = {"troubles": {NEW: Trouble(5.0, 2, 701.0), "gone": Trouble(1.0, 1, 700.0)}, **MISSED}
     assert of_version(before, 60.0, n2=DOWN) == {"troubles": {NEW: Trouble(15.0, 3, 1000.0)}}
 
 
@@ -367,8 +369,34 @@ def test_each_bake_adds_to_the_deadline(memory, seconds):
         (record(), Phase.ROLLING_BACK, "DeadlinePassed"),
         (record(ignores_freeze=True), Phase.REPLACING, "DeadlinePassed"),
         (record(ungated=True), Phase.REPLACING, "DeadlinePassed"),
+        (record(skips=(Rule.FREEZE,)), Phase.REPLACING, "DeadlinePassed"),
     ],
 )
 def test_a_freeze_may_be_why_it_has_passed(known, phase, error):
     seen = replace(observation(MIXED, known), frozen="It is Friday")
     assert verdict.find_fault(poll(waited=3600, phase=phase), seen, known, LIMITS).error == error
+
+
+@pytest.mark.parametrize(
+    ("memory", "phase", "waits"),
+    [
+        ({}, Phase.REPLACING, True),
+        ({"down_since": None}, Phase.REPLACING, False),
+        ({"checked": ("gone",)}, Phase.REPLACING, False),
+        ({}, Phase.ROLLING_BACK, False),
+    ],
+)
+def test_a_version_that_has_no_node_yet_is_not_blamed_for_an_outage(memory, phase, waits):
+    last = poll({"progress_at": 0.0, "down_since": 1.0, **memory}, phase=phase)
+    found = [fault(one, "good0 > new1") for one in (last, replace(last, waited=3600))]
+    expected = ["", "DeploymentHeld"] if waits else ["NodeNotReplaced"] * 2
+    assert [one.partition(":")[0] for one in found] == expected
+    assert fault(last).startswith("NodeNotReplaced")
+
+
+def test_what_is_paused_is_held_at_its_deadline():
+    assert fault(poll(waited=3600, rule=Rule.PAUSED)).startswith("DeploymentHeld")
+
+
+def test_copies_that_the_operator_lets_differ_do_not_count():
+    assert fault(compared(("n2",)), known=record(skips=(Rule.COPIES_DIFFER,))) == ""

@@ -1,4 +1,4 @@
-"""``quorumshift resume``: goes on with a held deployment."""
+"""``quorumshift resume``: goes on after a hold, a pause or an unlock."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed, default_name, launch
+from quorumshift.cli.commands.overrule import overruler
 from quorumshift.cli.commands.watch import add_timeout
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import (
@@ -18,14 +19,17 @@ from quorumshift.cli.service import (
     add_wait,
     add_web,
     explained,
+    put,
     somebody,
     tell,
 )
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import first_line
+from quorumshift.domain.rules import RISKS_OF_SKIPPING, Rule
 
 if TYPE_CHECKING:
+    from quorumshift.guard.overruling import Overruler
     from quorumshift.ports.deployments import NodeByNode
 
 COMMAND = "resume"
@@ -36,7 +40,8 @@ def add_to(command: Any) -> None:
     command.description = (
         "Go on with a rolling deployment that is held: replace its other nodes, one at a time. "
         "Alarms that fire now, and tasks that have failed so far, do not hold it again. Anything "
-        "else does. To roll it back instead, use `quorumshift stop`."
+        "else does. To roll it back instead, use `quorumshift stop`. After `quorumshift unlock` or "
+        "`quorumshift pause`, it ends only that."
     )
     command.epilog = CODES
     command.add_argument("--reason", metavar="TEXT", default="", help="why; everybody can read it")
@@ -53,6 +58,12 @@ def add_to(command: Any) -> None:
         action="store_true",
         help="only this: take the cluster that answers now for the guarded one, after you have "
         "restored or rebuilt it",
+    )
+    command.add_argument(
+        "--skip",
+        choices=[rule.value for rule in RISKS_OF_SKIPPING],
+        metavar="RULE",
+        help=f"let this deployment pass one rule: {', '.join(RISKS_OF_SKIPPING)}",
     )
     command.add_argument("--yes", action="store_true", help="do not ask")
     add_wait(command, "follow the deployment to its end")
@@ -76,6 +87,10 @@ def _run(service: Service, options: argparse.Namespace) -> int:
             "only a rolling deployment is held, and this service has none; for one that waits for "
             "an approval, use `quorumshift approve`"
         )
+    guard = overruler(service)
+    if not (options.skip or options.accept_cluster) and (done := _give_back(guard)):
+        put(options.output, {"message": done}, lambda: done)
+        return ExitCode.OK
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise InvalidRequest("there is no terminal to ask you on; add --yes to go on unasked")
     if options.accept_cluster:
@@ -85,7 +100,9 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if options.override_freeze is not None:
         request["overrideFreeze"] = options.override_freeze
     checked(request, usual)
-    if (hold := nodes.hold()) is None:
+    if (hold := nodes.hold()) is None and options.skip:
+        return _skip(guard, Rule(options.skip), options)
+    if hold is None:
         return _refuse("no deployment is held; `quorumshift status` shows what is under way")
     if hold.twins:
         return _refuse(f"{hold.twins}. Next: {hold.ways}")
@@ -95,14 +112,45 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     tell(f"Deployment {hold.deployment} is held: {hold.cause}. {nodes.serving()[1]}.")
     if not hold.frozen and (alarms := [one.name for one in ringing(service)]):
         tell(f"These alarms fire now, and will not hold it again: {', '.join(alarms)}.")
+    if options.skip:
+        tell(_risk_of(Rule(options.skip)))
     if not options.yes and not confirmed("replace its other nodes all the same? [y/N] "):
         return _refuse("you said no")
     if nodes.hold() != hold or ((last := service.executions.latest()) and last.running):
         return _refuse("somebody else is ending the hold; follow that with `quorumshift watch`")
+    if options.skip and (record := guard.unfinished()):
+        guard.skip(record, Rule(options.skip))
     description = f"resumes {hold.deployment}{options.reason and f': {options.reason}'}"
     request |= {"follow": True, "description": first_line(description)}
     request["irreversible"] = hold.irreversible
     return launch(COMMAND, service, default_name(datetime.now(UTC), initiator), request, options)
+
+
+def _give_back(guard: Overruler) -> str:
+    """End an unlock, or else a pause, and say so; empty: there is neither. Both make the cluster no
+    less safe than it was, so nobody is asked."""
+    if unlock := guard.deployments.unlock_now():
+        guard.relock(unlock)
+        return f"The guard has {unlock.nodes} again. Check the locks with `quorumshift status`."
+    if (record := guard.unfinished()) and record.paused and guard.pause(record, ""):
+        return f"Deployment {record.id} goes on. Follow it with `quorumshift watch`."
+    return ""
+
+
+def _skip(guard: Overruler, rule: Rule, options: argparse.Namespace) -> int:
+    if not (record := guard.unfinished()):
+        return _refuse("no deployment is under way; `quorumshift status` shows the last one")
+    tell(_risk_of(rule))
+    if not options.yes and not confirmed(f"let deployment {record.id} pass it? [y/N] "):
+        return _refuse("you said no")
+    guard.skip(record, rule)
+    text = f"Deployment {record.id} passes the rule {rule}. Follow it with `quorumshift watch`."
+    put(options.output, {"message": text}, lambda: text)
+    return ExitCode.OK
+
+
+def _risk_of(rule: Rule) -> str:
+    return f"Without the rule {rule}, {RISKS_OF_SKIPPING[rule]}."
 
 
 def _accept(nodes: NodeByNode, options: argparse.Namespace) -> int:

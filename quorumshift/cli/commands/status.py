@@ -151,7 +151,7 @@ def look_at_cluster(
         "cluster": to_json(cluster.verdict(seen)),
         "tasks": tasks,
         "nodes": to_json(nodes),
-        "gaps": to_json(find_gaps(seen, cluster.policy, look.unguarded)),
+        **service.views.health(seen, find_gaps(seen, cluster.policy, look.unguarded)),
         "trouble": "",
     }
     return found, nodes, look.busy

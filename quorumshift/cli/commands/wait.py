@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import argparse
+import math
 import subprocess
 import sys
 import time
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.watch import conclude, show_to_the_end
+from quorumshift.cli.commands.watch import add_timeout, conclude, show_to_the_end
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import CODES, Service, add_options, put, tell, with_service
 from quorumshift.domain.data import table
@@ -33,6 +34,7 @@ def add_to(command: Any) -> None:
         "it. The exit code is 0 only if every node has the new version, or nothing was deployed."
     )
     command.epilog = CODES
+    add_timeout(command)
     add_options(command)
     command.add_argument(
         "program",
@@ -48,9 +50,12 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         raise InvalidRequest(
             'only the engine "rolling" guards what another tool deploys; run `quorumshift deploy`'
         )
+    deadline = time.monotonic() + (options.timeout or math.inf)
     if (last := service.executions.latest()) and last.running:
         tell(f"{last.name} is under way, and must end first")
-        show_to_the_end(service, last, options)
+        if show_to_the_end(service, last, options, _left(deadline)).running:
+            why = f"--timeout has passed, and {options.program[0]} was not run: {last.name} goes on"
+            return say("wait", why, ExitCode.BROKEN)
     last = next(service.executions.newest(1), None)
     began = time.time()
     try:
@@ -60,11 +65,19 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if code:
         why = f"{options.program[0]} ended with {code}; `quorumshift status` shows what it began"
         return say("wait", why, ExitCode.BROKEN)
-    return _verdict(service, options, last, began)
+    return _verdict(service, options, last, began, deadline)
+
+
+def _left(deadline: float) -> float:
+    return max(_PAUSE_SECONDS, deadline - time.monotonic())
 
 
 def _verdict(
-    service: Service, options: argparse.Namespace, last: Execution | None, began: float
+    service: Service,
+    options: argparse.Namespace,
+    last: Execution | None,
+    began: float,
+    deadline: float,
 ) -> int:
     """Follow each execution after ``last``, until one has not deployed or ECS is at rest. A tool
     that updates one service after the other may cause several."""
@@ -75,7 +88,10 @@ def _verdict(
         # In this order, or a deployment could begin and end between the two.
         active = service.deployments.active()
         if execution := _first_after(service, last):
-            last = show_to_the_end(service, execution, options)
+            last = show_to_the_end(service, execution, options, _left(deadline))
+            if last.running:
+                conclude(service, last, options.output)
+                return _timed_out(f"watch {last.name}")
             document = record(last, service.executions.place(last.id), time.time())
             ended, since = ExecutionResult(document["ending"]), time.monotonic()
             if ended is ExecutionResult.DEPLOYED and table(document, "nodeByNode").get("restores"):
@@ -88,6 +104,8 @@ def _verdict(
         waited = time.monotonic() - since
         if not active and (verdict or waited >= _SHOWS_SECONDS):
             break
+        if active and time.monotonic() >= deadline:
+            return _timed_out("status")
         if waited >= 2 * EVERY_SECONDS:
             why = f"no execution follows {active}; `quorumshift status` says whether it is held"
             return say("wait", why, ExitCode.BROKEN)
@@ -98,6 +116,11 @@ def _verdict(
         return say("wait", f"ECS has rolled it back by itself: {why}", ExitCode.ROLLED_BACK)
     put(options.output, {"unchanged": True}, lambda: "Unchanged: ECS has deployed nothing.")
     return ExitCode.DEPLOYED
+
+
+def _timed_out(command: str) -> int:
+    why = f"--timeout has passed; the deployment goes on, and `quorumshift {command}` shows it"
+    return say("wait", why, ExitCode.BROKEN)
 
 
 def _first_after(service: Service, last: Execution | None) -> Execution | None:

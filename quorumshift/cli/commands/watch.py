@@ -65,14 +65,15 @@ def add_timeout(command: Any) -> None:
     """Add ``--timeout``."""
     command.add_argument(
         "--timeout",
-        type=_seconds,
+        type=seconds_of,
         metavar="TIME",
         help="follow it at most so long, such as 90s, 20m or 1h30m, then exit with 1; the "
         "deployment continues",
     )
 
 
-def _seconds(text: str) -> int:
+def seconds_of(text: str) -> int:
+    """Read a time such as ``90s``, ``20m`` or ``1h30m``, for argparse."""
     found = re.fullmatch(r"(?:(\d{1,6})h)?(?:(\d{1,6})m)?(?:(\d{1,9})s?)?", text.strip())
     hours, minutes, seconds = map(int, found.groups("0")) if found else (0, 0, 0)
     if not (total := hours * 3600 + minutes * 60 + seconds):
@@ -131,12 +132,15 @@ def follow(
 
 
 def show_to_the_end(
-    service: Service, execution: Execution, options: argparse.Namespace
+    service: Service,
+    execution: Execution,
+    options: argparse.Namespace,
+    timeout: float | None = None,
 ) -> Execution:
-    """Show the timeline of ``execution``, and return it when it has ended. For a command that has
-    a result of its own."""
+    """Show the timeline of ``execution``, and return it when it has ended, or after ``timeout``
+    seconds. For a command that has a result of its own."""
     with _in_terminal(execution, options.output, from_now=False) as view:
-        return _to_the_end(service, execution, Timeline(), view)
+        return _to_the_end(service, execution, Timeline(), view, None, timeout)
 
 
 def conclude(

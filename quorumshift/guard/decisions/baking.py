@@ -72,12 +72,11 @@ def baked(
 def _after_setback(
     seen: Observation, memory: Memory, bake: Bake, node: Node
 ) -> tuple[Memory, Bake]:
-    """The bake begins again if its node has lost the leadership, or was unhealthy. A single
-    observation may only be a late reply."""
+    """The bake begins again if its node has lost the leadership, or was unhealthy."""
     health, troubles = seen.facts.health, dict(memory.troubles)
     deposed = bake.term is not None and (health.leader, health.term) != (node, bake.term)
     trouble = troubles.pop(bake.task, Trouble())
-    if node not in health.healthy or not (deposed or trouble.observations > 1):
+    if node not in health.healthy or not (deposed or trouble.observations):
         return memory, bake
     again = Bake(bake.task, seen.at, setbacks=bake.setbacks + 1)
     return replace(memory, troubles=troubles), again

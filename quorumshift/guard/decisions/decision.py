@@ -30,6 +30,7 @@ from quorumshift.guard.decisions.memory import (
     Poll,
 )
 from quorumshift.guard.decisions.nodes import Move, health_text, next_move
+from quorumshift.guard.decisions.outage import outage
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
 from quorumshift.guard.decisions.services import unsettled
 from quorumshift.guard.decisions.state import State
@@ -88,6 +89,7 @@ class _Decider:
         self.situation = life.Situation(
             seen.services, seen.at, not limits.managed, limits.roll_back_others, limits.one_way
         )
+        self.skips = seen.record.skips if seen.record and last.deployment.id else ()
         self.check: Node | None = None
         self.ask: Pause | None = None
         self.poll = replace(
@@ -195,7 +197,14 @@ class _Decider:
         return Decision(replace(self.poll, waits_for=why), self.state, Move(why), unpins=names)
 
     def _judge(self, record: Record) -> None:
-        if not self.poll.is_rollback:
+        seen, since = self.seen, self.poll.memory.down_since
+        is_down = not self.limits.managed and outage(seen.facts.observation, seen.tasks)
+        self._remember(down_since=(since or self.now) if is_down else None)
+        if since is not None and not is_down:  # the outage counts against no node's time
+            self._remember(progress_at=self.now)
+        if seen.unlock:  # what the operator does to the nodes says nothing about the version
+            self._remember(progress_at=self.now, troubles={}, elections=())
+        elif not self.poll.is_rollback:
             memory = verdict.remember_version(self.poll.memory, self.seen, record, self.gap)
             self.poll = replace(self.poll, memory=memory)
         if not self.poll.memory.fault:
@@ -217,6 +226,8 @@ class _Decider:
         memory = self.poll.memory
         if memory.fault:
             return Gate(Rule.BAD_VERSION, memory.fault.cause)
+        if (unlock := self.seen.unlock) and memory.left:
+            return Gate(Rule.UNLOCKED, f"{unlock.text} `quorumshift resume` ends that.")
         if self.poll.is_rollback:
             return self._stabilising() or self._distrusting()
         if record.targets.keys() - memory.targets.keys():
@@ -227,14 +238,14 @@ class _Decider:
             return gate
         gate = self._baking(record) or (self._distrusting() if record.restores else None)
         if gate is None and memory.left:
-            gate = self._approval(record) or self._freeze(record)
+            gate = self._pausing(record) or self._approval(record) or self._freeze(record)
         if gate:  # these count against no node's time
             self._remember(progress_at=self.now)
         return gate
 
     def _stabilising(self) -> Gate | None:
         steady = self.now - self.poll.memory.steady_since
-        if steady >= self.seen.facts.policy.stabilisation_seconds:
+        if steady >= self.seen.facts.policy.stabilisation_seconds or Rule.STABILISING in self.skips:
             return None
         return Gate(Rule.STABILISING, "The cluster must stay healthy for a moment.")
 
@@ -245,7 +256,7 @@ class _Decider:
     def _proving(self, record: Record) -> list[Node]:
         """The new nodes whose version must still bake."""
         followed = self.poll.deployment.id and not self.poll.is_rollback
-        bakes = followed and self.limits.bake_seconds
+        bakes = followed and self.limits.bake_seconds and Rule.BAKING not in self.skips
         return baking.unproven(self.seen, record, self.poll.memory) if bakes else []
 
     def _baking(self, record: Record) -> Gate | None:
@@ -259,10 +270,16 @@ class _Decider:
     def _distrusting(self) -> Gate | None:
         """If a node of the way back has failed, its successor bakes before another one begins."""
         memory, seconds = self.poll.memory, self.limits.bake_seconds
+        if Rule.BAKING in self.skips:
+            return None
         if not (self.poll.failures and memory.left) or self.now - memory.steady_since >= seconds:
             return None
         why = f"A node of the rollback has failed, so all must stay healthy for {seconds} s."
         return Gate(Rule.BAKING, why)
+
+    def _pausing(self, record: Record) -> Gate | None:
+        why = f"{record.paused} has paused it. `quorumshift resume` goes on."
+        return Gate(Rule.PAUSED, why) if record.paused else None
 
     def _approval(self, record: Record) -> Gate | None:
         """The first pause is before the first node, and the second one after it."""
@@ -290,16 +307,19 @@ class _Decider:
         compared = poll.memory.copies
         odd = compared.odd if compared else ()
         proving = [str(node.task) for node in self._proving(record)] if record else []
+        managed, skips = self.limits.managed, self.skips
         move = next_move(
-            seen.facts, each, gate, managed=self.limits.managed, odd=odd, proving=proving
+            seen.facts, each, gate, managed=managed, odd=odd, proving=proving, skips=skips
         )
-        if self._is_second_release(move):
+        if not move.shared and self._is_second_release(move):
             move = Move(
                 "ECS does not show the last release yet.", due=move.due, rule=Rule.ONE_AT_A_TIME
             )
         if self.limits.compares:
-            move = copies.checked(move, seen.facts, each, compared, undo=bool(gate and gate.undoes))
-        if self.limits.requests and poll.deployment.id and not poll.memory.fault:
+            undo = bool(gate and gate.undoes)
+            held = copies.checked(move, seen.facts, each, compared, undo=undo)
+            move = move if self._skips(held) else held
+        if poll.deployment.id and not (poll.memory.fault or move.shared):
             move = drains.with_requests(move, seen.facts, each, poll.steps, self.limits.requests)
         rule = move.rule or next((one.rule for one in move.due), None)
         if gate and (gate.undoes or move.whole):
@@ -310,6 +330,10 @@ class _Decider:
             deployment = replace(record.deployment(), stages=self._stages(record))
             self.poll = replace(self.poll, deployment=deployment, phase=self._phase(rule))
         return move
+
+    def _skips(self, waits: Move) -> bool:
+        """Whether the operator lets it pass the result of a comparison. It is still made."""
+        return waits.rule in self.skips and not waits.compare
 
     def _is_second_release(self, move: Move) -> bool:
         """Whether a voter would be released while the one before still votes. A stale answer of
@@ -329,20 +353,21 @@ class _Decider:
         if (found := copies.current(self.poll.memory.copies, self.seen.facts)) is None:
             return copies.COMPARING
         rule = Rule.COPIES_DIFFER if found.odd else Rule.COPIES_UNKNOWN
-        return None if found.allows else Move(found.sentence, rule=rule)
+        return None if found.allows or rule in self.skips else Move(found.sentence, rule=rule)
 
     def _phase(self, rule: Rule | None) -> Phase:
         bake = self.poll.memory.bake
         if self.poll.is_rollback:
             return Phase.ROLLING_BACK
-        if bake and not bake.done:
+        if bake and not bake.done and Rule.BAKING not in self.skips:
             return Phase.BAKING
         return _PHASES.get(rule, Phase.REPLACING) if rule else Phase.REPLACING
 
     def _stages(self, record: Record) -> tuple[DeploymentStage, ...]:
         """A stage for each node."""
         memory = self.poll.memory
-        done = len(memory.checked) - bool(memory.bake and not memory.bake.done)
+        bakes = memory.bake and not memory.bake.done and Rule.BAKING not in self.skips
+        done = len(memory.checked) - bool(bakes)
         total = max(done, sum(one.desired for one in self.seen.tasks if one.name in record.targets))
         running = StageStatus.FAILED if memory.fault else StageStatus.RUNNING
         statuses = [*[StageStatus.DONE] * done, running, *[StageStatus.PENDING] * total][:total]
@@ -356,7 +381,7 @@ class _Decider:
             not record.foreign or limits.roll_back_others or record.ended_by is EndedBy.REQUEST
         )
         late = [one for one in self.seen.services if not record.is_back(one)]
-        if not (record.status is Status.ROLLING_BACK and allowed and late):
+        if not (record.status is Status.ROLLING_BACK and allowed and late) or self.seen.unlock:
             return False
         since = max(poll.memory.began, poll.memory.rolled_back_at, *(s.primary.at for s in late))
         twins = not limits.managed and any(one.runs_twice for one in late)

@@ -7,8 +7,9 @@ from dataclasses import dataclass, field
 
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.request.request import Request
-from quorumshift.domain.rules import Due
+from quorumshift.domain.rules import Due, Rule
 from quorumshift.guard.decisions.services import Target
+from quorumshift.guard.decisions.unlocking import Unlock
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +29,8 @@ class Requested:
     due: Mapping[str, Due] = field(default_factory=dict)
     firing: tuple[str, ...] = ()
     """The alarms that fire now."""
+    firing_since: Mapping[str, float] = field(default_factory=dict)
+    """Alarm → when it began to fire, as far as that is known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +45,13 @@ class AtRest:
 @dataclass(frozen=True, slots=True)
 class Unwatched:
     """The watch after a deployment has made all its observations."""
+
+
+@dataclass(frozen=True, slots=True)
+class Unlocked:
+    """The operator has unlocked nodes, or has ended that."""
+
+    unlock: Unlock
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,4 +118,18 @@ class Orphaned(OfDeployment):
     preempted: bool = False
 
 
-Event = Requested | AtRest | Unwatched | OfDeployment
+@dataclass(frozen=True, slots=True)
+class Paused(OfDeployment):
+    """The operator wants no further node replaced for now. ``by``: who; empty: it may go on."""
+
+    by: str
+
+
+@dataclass(frozen=True, slots=True)
+class Skipping(OfDeployment):
+    """The operator lets it pass a rule."""
+
+    rule: Rule
+
+
+Event = Requested | AtRest | Unwatched | Unlocked | OfDeployment

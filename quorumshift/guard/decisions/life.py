@@ -30,10 +30,13 @@ from quorumshift.guard.decisions.events import (
     Observed,
     OfDeployment,
     Orphaned,
+    Paused,
     Requested,
+    Skipping,
     Stopped,
     Straggling,
     Stuck,
+    Unlocked,
     Unwatched,
     Updated,
 )
@@ -82,7 +85,9 @@ class Outcome:
 
 def advance(state: State, event: Event, at: Situation) -> Outcome:
     """Return what follows from an event. A function that is retried may send it again."""
-    state = state.knowing(at.services)
+    if isinstance(event, Unlocked):
+        return Outcome(replace(state, unlock=event.unlock))
+    state = state.knowing(at.services).heeding(at.services, at.now)
     if (record := state.record) and not record.is_finished:
         state = replace(state, record=(record := _noting_versions(record, at)))
     if isinstance(event, Requested):
@@ -114,7 +119,11 @@ def _of_deployment(state: State, record: Record, event: OfDeployment, at: Situat
             record = _held(record, at, event.why, frozen=event.frozen)
         case Stopped() if unended:
             return _stopped(state, record, event, at)
-        case Straggling() if record.status is Status.ROLLING_BACK:
+        case Paused() if record.status is Status.RUNNING:
+            record = replace(record, paused=event.by)
+        case Skipping() if unended:
+            record = replace(record, skips=tuple(dict.fromkeys((*record.skips, event.rule))))
+        case Straggling() if record.status is Status.ROLLING_BACK and not state.unlocked(at.now):
             return _roll_back_or_hold(state, record, at)
         case Orphaned() if record.is_open:
             return _orphaned(state, record, event, at)
@@ -154,6 +163,8 @@ def _requested(state: State, event: Requested, at: Situation) -> Outcome:
         record = replace(record, bakes=False, mark=replace(record.mark, irreversible=False))
     if _blames_predecessor(state, record, unfinished, at):
         record = replace(record, excused=(*event.firing, *record.excused))
+    elif request.follow and not unfinished:
+        record = replace(record, excused=_firing_before(state, event, at))
     pins = state.pins if request.follow else {}
     return Outcome(replace(state, record=_noting_versions(record, at), pins=pins))
 
@@ -224,6 +235,7 @@ def _taking_over(record: Record, last: Record, event: Requested, at: Situation) 
         tried=last.tried,
         back=last.back,
         converted=last.converted,
+        skips=last.skips if resumes else (),
     )
 
 
@@ -257,6 +269,15 @@ def _blames_predecessor(state: State, record: Record, last: Record | None, at: S
     unknown = new and not (differ(new, record.versions) or any(v.is_complete for v in new.values()))
     reverts = record.reverts(at.services) or bool(unknown and record.earlier)
     return state.has_failed_late or (record.foreign and reverts)
+
+
+def _firing_before(state: State, event: Requested, at: Situation) -> tuple[str, ...]:
+    """The alarms that fired before ECS began to deploy, which ECS ignores too. The execution may
+    have come minutes later, so that they fire now is not enough."""
+    good = {one.deployment for one in state.good.values()}
+    began = (one.at for s in at.services for one in (*s.replaced, s.primary) if one.id not in good)
+    first = min(began, default=0.0)
+    return tuple(name for name, since in event.firing_since.items() if since < first)
 
 
 # Follow ECS
@@ -383,6 +404,9 @@ def _condemned(state: State, record: Record, event: Condemned, at: Situation) ->
     record = replace(record, ended_by=record.ended_by or EndedBy.CHECK, message=event.why)
     allowed = not record.foreign or others or (event.urgent and others is None)
     needed = at.has_twins or (event.urgent and not record.restores)
+    if unlock := state.unlocked(at.now):
+        why = f"{event.why.rstrip('. ')}. It is not rolled back, because {unlock.text}"
+        return _with(state, _held(record, at, why))
     if allowed and (record.has_way_back(at.services) or needed or turned):
         return _roll_back_or_hold(state, record, at)
     return _with(state, _held(record, at, event.why))

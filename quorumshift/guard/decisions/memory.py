@@ -31,6 +31,7 @@ from quorumshift.guard.decisions.copies import Compared
 from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import ServiceState, ServiceTasks, Target
 from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.versions import OneWay
 
 MOST_ITEMS = 100
@@ -81,6 +82,11 @@ class Observation:
         return self.state.record
 
     @property
+    def unlock(self) -> Unlock | None:
+        """The one that is on."""
+        return self.state.unlocked(self.at)
+
+    @property
     def at(self) -> float:
         """When the nodes were asked."""
         return self.facts.observation.at
@@ -110,7 +116,7 @@ class Bake:
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """For how many ``seconds`` a new voter was seen unhealthy, the last time ``at``."""
+    """For how many ``seconds`` a new voter was seen unhealthy again, the last time ``at``."""
 
     seconds: float = 0.0
     observations: int = 0
@@ -149,6 +155,10 @@ class Memory:
     """The tasks that had failed when the rollback began."""
     troubles: Mapping[str, Trouble] = field(default_factory=dict)
     """By task."""
+    missed: tuple[str, ...] = ()
+    """The new voters that were not healthy in the last observation."""
+    down_since: float | None = None
+    """Since when too many static nodes are down; see ``outage``."""
     leader: str = ""
     """The leader's task."""
     term: int = 0

@@ -5,7 +5,8 @@ the update, and a rollback is only an update towards another primary deployment.
 
 :func:`next_move` keeps no state. It takes the first of these that applies:
 
-1. If AWS is stopping a majority that still answers, move those votes.
+1. Release what the operator has unlocked. If AWS is stopping a majority that still answers, move
+   those votes.
 2. Keep the locks in order: release those of non-members, and lock every voter that answers.
 3. Finish the change of members that has begun, or undo it if the gate says so.
 4. Begin with the first due node, unless a rule holds it.
@@ -71,11 +72,12 @@ def next_move(
     managed: bool,
     odd: Collection[str] = (),
     proving: Collection[str] = (),
+    skips: Collection[Rule] = (),
 ) -> Move:
     """Return what to do now. ``managed``: we change the members. ``odd``: the Raft ids whose copy a
-    majority has outvoted. ``proving``: the tasks of a version before the end of its bake. Never
-    raises."""
-    cluster = _Cluster(facts, services, gate, managed, odd, proving)
+    majority has outvoted. ``proving``: the tasks of a version before the end of its bake.
+    ``skips``: the rules that hold no node. Never raises."""
+    cluster = _Cluster(facts, services, gate, managed, odd, proving, skips)
     return replace(cluster.move(), due=cluster.due_nodes())
 
 
@@ -112,10 +114,12 @@ class _Cluster:
         managed: bool,
         odd: Collection[str],
         proving: Collection[str],
+        skips: Collection[Rule],
     ) -> None:
         self.facts, self.services, self.gate, self.managed = facts, services, gate, managed
         self.seen = seen = facts.observation
         self.odd, self.alarmed, self.proving = odd, damaged_members(seen), proving
+        self.skips, self.unlocked = skips, {task for one in services for task in one.unlocked}
         self.known = facts.known and not seen.unsupported
         self.automatic = managed and facts.capabilities.automatic_promotion
         self.homes = {task: service for service in services for task in service.tasks}
@@ -136,6 +140,8 @@ class _Cluster:
         self.whole = len(self.healthy) == len(seen.voters) and not (self.short or seen.incomplete)
 
     def move(self) -> Move:
+        if release := _share(self._release_unlocked()):
+            return release
         if not self.known:
             why = " ".join((*self.seen.unsupported, *self.facts.problems))
             waits = Move(why or self.facts.health.why_leaderless, pending=bool(self.tasks))
@@ -245,7 +251,7 @@ class _Cluster:
             (Rule.NO_ROOM, self._why_no_room),
             (Rule.QUORUM_NEEDS_IT, self._is_needed),
         )
-        return next((rule for rule, holds in rules if holds(node)), None)
+        return next((rule for rule, holds in rules if holds(node) and rule not in self.skips), None)
 
     def _runs_beside_twins(self, _: Node) -> bool:
         return not self.managed and any(len(one.tasks) > one.desired for one in self.services)
@@ -328,7 +334,8 @@ class _Cluster:
     # Locks
 
     def _lock(self, but: Node | None = None) -> Step | None:
-        unlocked = [n for n in self.live if n.report and n is not but and not self._is_locked(n)]
+        answering = (n for n in self.live if n.report and n.task not in self.unlocked)
+        unlocked = [node for node in answering if node is not but and not self._is_locked(node)]
         unlocked.sort(key=lambda node: (node not in self.healthy, self._is_current(node)))
         for service in self.services:
             its = [node for node in unlocked if node.task in service.tasks]
@@ -337,6 +344,11 @@ class _Cluster:
                     StepKind.LOCK, chosen, f"ECS must not stop a task that {self.seen.verb}s."
                 )
         return None
+
+    def _release_unlocked(self) -> Step | None:
+        """The operator's own release may have crossed a lock of ours."""
+        ours = [n for n in self.tasks if n.task in self.unlocked and is_ours(n, self.seen.at)]
+        return lock_step(StepKind.RELEASE, ours, "The operator has unlocked it.") if ours else None
 
     def _free_slots(self, service: ServiceTasks) -> int:
         """How many more of its tasks ECS would protect."""
@@ -416,7 +428,7 @@ class _Cluster:
             if draining := next(filter(None, map(_drain, unlocked)), None):
                 return _do(draining)
         guarded = sum(map(self._is_locked, self.healthy)) >= quorum(len(self.seen.voters) + 1)
-        for node in spares if guarded or self._is_growing() else ():
+        for node in spares if guarded or self.unlocked or self._is_growing() else ():
             service = self._service(node)
             needed = self.short and self._voters_of(service) < service.desired
             if needed or (victim and self._service(victim) is service):
@@ -465,7 +477,7 @@ class _Cluster:
         """The step that keeps the locked voters a quorum when this node gets a vote. The planner
         takes every voter for locked, so it may promote beside one that is down."""
         node = self.facts.nodes[address]
-        if self._is_locked(node):
+        if self._is_locked(node) or node.task in self.unlocked:
             return None
         if node.role is RaftRole.LEARNER and self._free_slots(self._service(node)) > 0:
             return lock_step(StepKind.LOCK, [node], "Its task is locked before it votes.")

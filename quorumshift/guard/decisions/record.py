@@ -13,7 +13,7 @@ from enum import StrEnum
 from quorumshift.domain.deployment.marks import Mark, mark_for
 from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
 from quorumshift.domain.messages.failure import ways_out
-from quorumshift.domain.rules import Due
+from quorumshift.domain.rules import Due, Rule
 from quorumshift.guard.decisions.services import (
     Services,
     ServiceState,
@@ -96,6 +96,10 @@ class Record:
     """It is held because the registry has lost an image of the good version."""
     after: str = ""
     """The id of the record before it."""
+    paused: str = ""
+    """Who has paused it, and why."""
+    skips: tuple[Rule, ...] = ()
+    """The rules that the operator lets it pass."""
 
     @property
     def is_open(self) -> bool:

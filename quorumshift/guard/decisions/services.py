@@ -247,6 +247,8 @@ class ServiceTasks:
     """The outdated tasks whose version was never good, or has failed since."""
     due: Mapping[str, Due] = field(default_factory=dict)
     """Task → why AWS is going to stop it, if the deployment was started for that."""
+    unlocked: frozenset[str] = frozenset()
+    """The tasks that the operator has released."""
 
     @property
     def current(self) -> frozenset[str]:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
+from quorumshift.guard.decisions import unlocking
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
 from quorumshift.guard.decisions.services import Services, ServiceState, Target, unsettled
+from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.versions import Version, Versions, differ
 from quorumshift.guard.decisions.watch import Watch
 
@@ -45,6 +47,8 @@ class State:
     pins: Mapping[str, Target] = field(default_factory=dict)
     """Our deployments of a pinned revision, while their service has a pinned one."""
     watch: Watch | None = None
+    unlock: Unlock | None = None
+    """The operator's last one, which may have ended."""
     migration: Migration | None = None
     serial: int = 0
     """How often it was written."""
@@ -58,6 +62,14 @@ class State:
     def has_failed_late(self) -> bool:
         """Whether a voter of the good version has failed after its deployment."""
         return bool(self.watch and self.watch.failure)
+
+    def unlocked(self, now: float) -> Unlock | None:
+        """The unlock that is on."""
+        return self.unlock if self.unlock and self.unlock.is_on(now) else None
+
+    def heeding(self, services: Services, now: float) -> State:
+        """Return the state with the unlock that the services' tags say."""
+        return replace(self, unlock=unlocking.current(self.unlock, services, now))
 
     def changed(self, services: Services) -> dict[str, Target]:
         """Service → its primary deployment, if that needs an execution: it has tasks to replace,

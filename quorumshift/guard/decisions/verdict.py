@@ -6,7 +6,7 @@ hang, the cluster's own alarm, repeated elections. So do the team's alarms and c
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Node, RaftRole
@@ -18,6 +18,7 @@ from quorumshift.domain.deployment.poll import (
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.handover.locks import is_ours
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import comma_list
 from quorumshift.guard.decisions.copies import current
 from quorumshift.guard.decisions.memory import Limits, Memory, Observation, Poll, Trouble
@@ -90,20 +91,26 @@ def remember_version(memory: Memory, seen: Observation, record: Record, gap: flo
     facts, now, new = seen.facts, seen.at, new_nodes(seen, record, memory)
     troubles = {t: one for t, one in memory.troubles.items() if now - one.at < _FORGOTTEN_SECONDS}
     # If no node answers, the fault may be that of our network.
-    for node in new if any(one.report for one in facts.observation.nodes) else ():
-        if (task := str(node.task)) in memory.voted and node not in facts.health.healthy:
-            was = troubles.get(task, Trouble())
-            troubles[task] = Trouble(
-                was.seconds + min(gap, _LONGEST_GAP), was.observations + 1, now
-            )
+    asked = new if any(one.report for one in facts.observation.nodes) else ()
+    unwell = (str(node.task) for node in asked if node not in facts.health.healthy)
+    missed = tuple(task for task in unwell if task in memory.voted)
+    for task in {*missed} & {*memory.missed}:  # one alone may be a reply that only we have missed
+        was = troubles.get(task, Trouble())
+        troubles[task] = Trouble(was.seconds + min(gap, _LONGEST_GAP), was.observations + 1, now)
     earlier = memory.earlier_alarms
-    innocent = not any(node.raft_id or node.task in memory.voted for node in new)
+    innocent = _has_no_member(new, memory)
     if facts.known and earlier is None:
         earlier = _cluster_alarms(facts) if innocent or record.resumed else ()
     elif facts.known and innocent and not memory.checked:
         earlier = _cluster_alarms(facts)
     elections = memory.elections if not innocent else ()
-    return replace(memory, troubles=troubles, earlier_alarms=earlier, elections=elections)
+    return replace(
+        memory, troubles=troubles, missed=missed, earlier_alarms=earlier, elections=elections
+    )
+
+
+def _has_no_member(new: Sequence[Node], memory: Memory) -> bool:
+    return not any(node.raft_id or node.task in memory.voted for node in new)
 
 
 def _cluster_alarms(facts: Facts) -> tuple[str, ...]:
@@ -115,12 +122,14 @@ def find_fault(
     poll: Poll, seen: Observation, record: Record, limits: Limits
 ) -> DeploymentAssessment | None:
     """Return why the deployment, or its rollback, cannot go on; ``None``: it can."""
+    if seen.unlock:
+        return _past_deadline(poll, seen, record, limits)
     if poll.is_rollback:
         bad = first_fault(poll)  # it has no alarms and no checks, but tasks that do not start
     else:
         final = record.is_final(seen.services)
         bad = None if final else next(_bad(poll, seen, record, limits), None)
-    return bad or _late(poll, seen, record, limits)
+    return bad or _late(poll, seen, record, limits) or _past_deadline(poll, seen, record, limits)
 
 
 def _bad(
@@ -198,7 +207,7 @@ def _copies_not_whole(
             cause = f"the new node {node.address} {node.report.no_room}"
             yield fault("CopyNotWhole", cause, "Give the new version more room.")
     found = current(memory.copies, seen.facts)
-    if not (memory.copies and found and found.odd):
+    if not (memory.copies and found and found.odd) or Rule.COPIES_DIFFER in record.skips:
         return
     fresh = [node.address for node in new if node.raft_id not in memory.copies.odd_before]
     if why := found.against_version(fresh):
@@ -221,7 +230,8 @@ def _late(
     poll: Poll, seen: Observation, record: Record, limits: Limits
 ) -> DeploymentAssessment | None:
     waits_for = poll.waits_for.rstrip(". ")
-    if seen.at - poll.memory.progress_at >= limits.node_seconds:
+    is_late = seen.at - poll.memory.progress_at >= limits.node_seconds
+    if is_late and not _awaits_unlock(poll, seen, record):
         facts = seen.facts
         blind = not any(node.report for node in facts.observation.nodes)
         if blind and limits.managed and facts.capabilities.automatic_promotion:
@@ -232,19 +242,36 @@ def _late(
             f"no node was replaced for {limits.node_seconds // 60} minutes: {waits_for}",
             "Read the new task's log. If it only needs more time, raise node_minutes.",
         )
-    bakes = len(poll.memory.baked) + bool(poll.memory.bake and not poll.memory.bake.done)
-    if poll.waited >= poll.deadline + limits.bake_seconds * bakes:
-        return fault(
-            FROZEN if is_frozen(seen, record) and not poll.is_rollback else "DeadlinePassed",
-            f"the deployment was still running after {poll.deadline // 60} minutes: {waits_for}",
-            "If it only needs more time, raise deadline_minutes.",
-        )
     return None
+
+
+def _awaits_unlock(poll: Poll, seen: Observation, record: Record) -> bool:
+    """Whether the cluster is down before the version has a member. Then it may be the fix."""
+    memory = poll.memory
+    untouched = _has_no_member(new_nodes(seen, record, memory), memory) and not memory.checked
+    return memory.down_since is not None and untouched and not poll.is_rollback
+
+
+def _past_deadline(
+    poll: Poll, seen: Observation, record: Record, limits: Limits
+) -> DeploymentAssessment | None:
+    """What has only waited for the operator is held, and not rolled back."""
+    bakes = len(poll.memory.baked) + bool(poll.memory.bake and not poll.memory.bake.done)
+    if poll.waited < poll.deadline + limits.bake_seconds * bakes:
+        return None
+    waits_for = poll.waits_for.rstrip(". ")
+    cause = f"the deployment was still running after {poll.deadline // 60} minutes: {waits_for}"
+    if seen.unlock or poll.rule is Rule.PAUSED or _awaits_unlock(poll, seen, record):
+        return fault(HELD, cause)
+    error = FROZEN if is_frozen(seen, record) and not poll.is_rollback else "DeadlinePassed"
+    return fault(error, cause, "If it only needs more time, raise deadline_minutes.")
 
 
 def is_frozen(seen: Observation, record: Record) -> bool:
     """Whether a freeze holds this deployment up."""
-    return bool(seen.frozen) and not (record.ignores_freeze or record.ungated)
+    return bool(seen.frozen) and not (
+        record.ignores_freeze or record.ungated or Rule.FREEZE in record.skips
+    )
 
 
 def why_locks_run_out(seen: Observation) -> str:

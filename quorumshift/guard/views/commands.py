@@ -6,7 +6,8 @@ import argparse
 import contextlib
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, cast
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.functions import error_code
@@ -18,6 +19,7 @@ from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest, MissingResource, ObservationFailed
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.rules import Rule
+from quorumshift.guard.decisions.outage import outage, with_advice
 from quorumshift.guard.views import plan
 from quorumshift.guard.views.execution import MARK
 from quorumshift.guard.views.fleet import observe_fleet, predict, reader_of, with_services
@@ -29,9 +31,12 @@ from quorumshift.report.wrapping import width
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.policy import Policy
+    from quorumshift.domain.recovery.gaps import Gap
     from quorumshift.domain.request.preview import Preview
     from quorumshift.domain.request.request import Request
     from quorumshift.guard.decisions.services import ServiceTasks
+    from quorumshift.guard.decisions.unlocking import Unlock
+    from quorumshift.guard.records import RollingDeployments
     from quorumshift.ports.deployments import Hold, NodeByNode
     from quorumshift.usecases.revisions import Choice
 
@@ -56,12 +61,35 @@ class GuardViews(Views):
         rows = with_services(self.service, self._reader.services(), rows)
         return rows, count_line(seen, all_serve=True)
 
+    def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
+        if self.service.settings.manages_members:
+            return super().health(seen, gaps)
+        each, unlock = self._reader.services(), self._unlock
+        found = outage(seen, unlock.marking(each) if unlock else each)
+        said = super().health(seen, [with_advice(gap, found) for gap in gaps])
+        return {**said, "next": found.advice} if found and (found.waiting or not unlock) else said
+
+    @cached_property
+    def _unlock(self) -> Unlock | None:
+        return cast("RollingDeployments", self.service.deployments).unlock_now()
+
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
         holds = [] if self.service.settings.roll_back_others else [RISK_OF_HOLDS]
         risk = " ".join([*(f"{one}." for one in self._reader.risks()), *holds])
-        found = {**found, "hold": to_json(hold), "risk": risk}
+        found = {**found, "hold": to_json(hold), "risk": risk, "unlock": to_json(self._unlock)}
+        if unlock := self._unlock:
+            found.setdefault("next", "when you are done, run `quorumshift resume`")
+            why = "see `unlocked` above"
+            nodes = tuple(
+                replace(row, why_unlocked=why)
+                if row.why_unlocked and unlock.covers(row.service, str(row.task))
+                else row
+                for row in nodes
+            )
+        elif table(table(found, "execution"), MARK).get("rule") == Rule.PAUSED:
+            found.setdefault("next", "to go on, run `quorumshift resume`")
         if found["deployment"] and hold:
             found["deployment"] = {**found["deployment"], "waits": ""}
         if nodes:

@@ -19,6 +19,9 @@ from quorumshift.domain.messages.notice import (
 from quorumshift.domain.messages.outcome import Messages, Outcome, caught
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.memory import NodeByNodeObservation
+from quorumshift.guard.decisions.outage import Outage
+from quorumshift.guard.decisions.services import Services
+from quorumshift.guard.decisions.unlocking import Unlock
 
 
 class GuardMessages(Messages):
@@ -42,6 +45,26 @@ class GuardMessages(Messages):
             commands = answers_to(deployment, pause, self.after_approval(pause), "end it")
         about = DeployState(deployment=DeploymentRef(deployment))
         return self._compose(title, about, f"Deployment {deployment}: {text}", commands)
+
+    def unlocked(self, unlock: Unlock) -> Notification:
+        """Report that the operator has overruled the guard."""
+        text = (
+            f"{unlock.text} Until then ECS may stop those nodes at any time. The guard replaces no "
+            "other node, and rolls nothing back."
+        )
+        commands = (Command("quorumshift resume", "end that now"), STATUS)
+        return self._compose("nodes are unlocked", DeployState(), text, commands)
+
+    def relocked(self, unlock: Unlock) -> Notification:
+        """Report that an unlock has ended."""
+        text = f"This has ended, and each voter that answers gets its lock again: {unlock.text}"
+        return self._compose("the guard is back", DeployState(), text, (STATUS,))
+
+    def down(self, found: Outage, services: Services) -> Notification:
+        """Report an outage of static nodes."""
+        title = "the Raft cluster has lost its quorum" if found.leaderless else "nodes are down"
+        text = f"{found.text(services)} Next: {found.advice}."
+        return self._compose(title, DeployState(), text, (STATUS,))
 
     def held(self, state: DeployState, now: str, ways: str) -> Outcome:
         """Report a deployment that is left unfinished. ``now``: the state of the services.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -26,6 +27,7 @@ class RollingAws(Aws):
                 "services": [self._described(name) for name in services]
             },
             "list_tasks": self._list_tasks,
+            "tag_resource": self._tag_service,
             "describe_container_instances": self._instances,
             "update_service": self._update,
             "describe_task_definition": self._definition,
@@ -34,6 +36,16 @@ class RollingAws(Aws):
                 self._service.roll_back(serviceDeploymentArn) or {}
             ),
         }
+
+    @functools.cached_property
+    def service_tags(self) -> dict[str, dict[str, str]]:
+        return {name: {} for name in self._service.counts}
+
+    def _tag_service(self, resourceArn: str, tags: list[dict[str, str]]) -> dict[str, Any]:
+        if not resourceArn.startswith(SERVICES):
+            return self._tag_task(resourceArn, tags)
+        self.service_tags[resourceArn.rpartition("/")[2]] |= {t["key"]: t["value"] for t in tags}
+        return {}
 
     def _instances(self, containerInstances: list[str], **_: Any) -> dict[str, Any]:
         evicted = self._service.evicted
@@ -78,6 +90,7 @@ class RollingAws(Aws):
             "serviceArn": f"{SERVICES}/{name}",
             "serviceName": name,
             "status": "ACTIVE",
+            "tags": [{"key": k, "value": v} for k, v in self.service_tags[name].items()],
             "desiredCount": scheduler.counts[name],
             "taskDefinition": primary.revision,
             "deploymentController": {"type": "ECS"},

@@ -112,7 +112,10 @@ class Terminal:
             found, end = describe(executionArn), world.machines.named(executionArn).ended
             return found | ({"error": end.error, "cause": end.cause} if end else {})
 
-        def invoke(FunctionName: str, Payload: bytes) -> dict[str, Any]:
+        def invoke(FunctionName: str, Payload: bytes, InvocationType: str = "") -> dict[str, Any]:
+            if (FunctionName, InvocationType) == ("sample-reconcile", "Event"):
+                world.functions.send("Reconcile", json.loads(Payload))
+                return {}
             assert FunctionName == "sample-observe"
             answer = world.functions.call("Observe", json.loads(Payload))
             return {"Payload": io.BytesIO(json.dumps(answer).encode())}

@@ -1,0 +1,166 @@
+"""Does ``unlock``, ``pause``, and the ``resume`` that ends them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from botocore.exceptions import BotoCoreError, ClientError
+
+from quorumshift.domain.cluster.observation import quorum
+from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.errors import InvalidRequest, Transient
+from quorumshift.domain.rules import Rule
+from quorumshift.guard.decisions import unlocking
+from quorumshift.guard.decisions.events import Paused, Skipping, Unlocked
+from quorumshift.guard.decisions.record import Record, Status
+from quorumshift.guard.decisions.services import RanTask, Services, ServiceState
+from quorumshift.guard.decisions.unlocking import ID_LENGTH, Unlock
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
+    from quorumshift.guard.records import RollingDeployments
+
+_SHORTEST_ID = 6
+_AWS_FAILS = (BotoCoreError, ClientError, Transient)
+_TOO_OLD = "the installed guard is of an earlier release; run `quorumshift install` first"
+
+
+@dataclass(frozen=True, slots=True)
+class Overruler:
+    """``lambdas``, ``reconciler``: the client and the name of the function that takes up a change.
+    ``tell``: shows a warning."""
+
+    deployments: RollingDeployments
+    protection: EcsTaskProtection
+    lambdas: Any
+    reconciler: str
+    tell: Callable[[str], None]
+
+    # Unlock
+
+    def planned(self, names: Sequence[str], seconds: int, by: str, why: str) -> tuple[Unlock, str]:
+        """Return the unlock of these nodes, by default of all, and what it may lose. It asks only
+        ECS. Raises ``InvalidRequest``."""
+        services, now = self.deployments.fleet.survey(), float(int(self.deployments.clock.now()))
+        unlock = Unlock(
+            now, now + seconds, {} if names else {s.name: () for s in services}, by, why
+        )
+        for name in names:
+            unlock = replace(unlock, tasks=_named(name, services)).after(unlock)
+        if earlier := self.deployments.unlock_now():
+            unlock = unlock.after(earlier)
+        return unlock, _risk(unlock, services, static=not self.deployments.settings.manages_members)
+
+    def unlock(self, unlock: Unlock) -> list[str]:
+        """Release the locks, and return those tasks. Raises ``ChangeRefused``."""
+        fleet = self.deployments.fleet
+        services = [one for one in fleet.survey() if one.name in unlock.tasks]
+        for service in services:  # first, or the guard would lock them again
+            fleet.tag(service, unlock.tags(service.name))
+        tasks = [task.arn for _, task in _covered(unlock, services)]
+        self.protection.release(tasks)
+        self._store(unlock)
+        return tasks
+
+    def relock(self, unlock: Unlock) -> None:
+        """End it early. Raises ``ChangeRefused``."""
+        fleet = self.deployments.fleet
+        for service in (one for one in fleet.services() if one.name in unlock.tasks):
+            fleet.tag(service, {unlocking.TAG: unlocking.ENDED})
+        self._store(replace(unlock, until=self.deployments.clock.now()))
+
+    def _store(self, unlock: Unlock) -> None:
+        """The tags alone are enough, so nothing here fails the command."""
+        if not self.deployments.store.has_table:
+            self.tell(f"CAUTION: the nodes will be locked again, because {_TOO_OLD}.")
+            return
+        try:
+            self.deployments.apply(Unlocked(unlock))
+        except _AWS_FAILS as error:
+            self.tell(
+                f"Only the services' tags say it, so a tool that removes them ends it: {error}"
+            )
+        try:
+            event = json.dumps({"source": "quorumshift"}).encode()
+            self.lambdas.invoke(FunctionName=self.reconciler, InvocationType="Event", Payload=event)
+        except _AWS_FAILS as error:
+            self.tell(f"The guard takes it up within ten minutes, and not at once: {error}")
+
+    # Pause, and skip
+
+    def unfinished(self) -> Record | None:
+        """The deployment that runs, is being rolled back, or is held."""
+        record, services = self.deployments.newest(), self.deployments.fleet.services()
+        return record if record and (record.is_open or record.holds(services)) else None
+
+    def pause(self, record: Record, by: str) -> bool:
+        """Hold its next node, or with nobody's name go on. Returns whether it was still running."""
+        found = self._changed(Paused(record.id, by))
+        return found.id == record.id and found.status is Status.RUNNING
+
+    def skip(self, record: Record, rule: Rule) -> None:
+        """Let this deployment pass a rule."""
+        self._changed(Skipping(record.id, rule))
+
+    def _changed(self, event: Paused | Skipping) -> Record:
+        if not self.deployments.store.has_table:
+            raise InvalidRequest(_TOO_OLD)
+        if (record := self.deployments.apply(event).state.record) is None:
+            raise Transient(f"the record of {event.deployment} cannot be read")
+        return record
+
+
+def _running(service: ServiceState) -> list[RanTask]:
+    return [task for task in service.tasks if task.wanted]
+
+
+def _covered(unlock: Unlock, services: Services) -> list[tuple[ServiceState, RanTask]]:
+    return [(s, task) for s in services for task in _running(s) if unlock.covers(s.name, task.arn)]
+
+
+def _short_id(task: RanTask, service: ServiceState) -> str:
+    start = task_id(task.arn)[:ID_LENGTH]
+    alike = sum(task_id(one.arn).startswith(start) for one in service.tasks)
+    return start if alike == 1 else task_id(task.arn)
+
+
+def _named(name: str, services: Services) -> dict[str, tuple[str, ...]]:
+    """A node that has a service of its own is that service, whichever task it runs."""
+    per_node, start = len(services) > 1, name.rpartition("/")[2]
+    if per_node and any(one.name == name for one in services):
+        return {name: ()}
+    for service in services:
+        for task in _running(service):
+            has_id = len(start) >= _SHORTEST_ID and task_id(task.arn).startswith(start)
+            if has_id or name == task.address:
+                whole = per_node and len(_running(service)) == 1
+                return {service.name: () if whole else (_short_id(task, service),)}
+    known = [one.name for one in services] if per_node else []
+    known = known or [_short_id(task, services[0]) for task in _running(services[0])]
+    raise InvalidRequest(f"there is no node {name!r}; write --all, or some of: {', '.join(known)}")
+
+
+def _risk(unlock: Unlock, services: Services, *, static: bool) -> str:
+    covered = _covered(unlock, services)
+    size = sum(int(one.described["desiredCount"]) for one in services)
+    outdated = sum(task not in service.current for service, task in covered)
+    if outdated:
+        when = f"A deployment waits, so ECS stops {outdated} of the {size} nodes at once."
+    else:
+        when = (
+            "No deployment waits for them, so nothing stops now. The next one stops them at once."
+        )
+    if size - len(covered) >= quorum(size):
+        votes = "The others are a quorum only if they are healthy."
+    else:
+        votes = "The others are no quorum, so the cluster takes no writes until these are back."
+    if static and all(task.version.keeps_data for _, task in covered):
+        data = "Their data are on volumes that outlive their tasks."
+    elif size - len(covered) >= quorum(size):
+        data = "Their successors start empty, and copy the data from the others."
+    else:
+        data = "DATA MAY BE LOST FOR GOOD: their successors start empty, and need a quorum to join."
+    return f"{when} {votes} {data}"

@@ -1,0 +1,240 @@
+"""The operator has the last word: ``unlock``, ``pause`` and ``resume``, and the advice that names
+them. The commands and the functions are real, and AWS and the nodes are simulated."""
+
+import re
+
+import pytest
+
+from quorumshift.guard.decisions.unlocking import ENDED, TAG
+from tests.crash.aws import ALARM
+from tests.engines.rolling.terminal import terminal
+
+OLD, NEW = ["11"] * 3, ["12"] * 3
+
+
+def read_volumes(raft):
+    """A static node has its log also if no leader is left to send it."""
+    for one in raft.voters() if raft.has_quorum() and not raft.leader else ():
+        one.applied = len(raft.log) if one.up else one.applied
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    """The judge takes a voter without a lock for a defect, which here the operator wants."""
+    with terminal("static,outside", tmp_path) as at:
+        at.world.hub.looks = lambda: read_volumes(at.world.cluster)
+        yield at
+        at.world.watcher.wrong.clear()
+
+
+def locked(at):
+    now = at.world.hub.now
+    return sorted(t.set.group for t in at.world.service.staying if (t.locked_until or 0) > now)
+
+
+def subjects(at):
+    return [subject.partition(": ")[2] for _, subject, _ in at.world.aws.messages]
+
+
+def hang(at, *services):
+    for task in at.world.service.tasks:
+        if task.set.group in services:
+            at.world.cluster.at(task.address).up = False
+    at.world.service.touch()
+
+
+def advised(text):
+    return re.search(r"`quorumshift (unlock [^`]+)`", text)[1]
+
+
+def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
+    hang(cluster, "node-1", "node-2")
+    cluster.somebody_deploys()
+    cluster.wait(120)
+    command = advised(cluster.message("waits for nodes that are down"))
+    assert command == advised(cluster.json(0, "status")["next"]) == "unlock node-1 node-2"
+    cluster.wait(1000)  # longer than a node may take
+    assert (cluster.revisions(), cluster.world.first.status) == (OLD, "RUNNING")
+
+    said = cluster.run(0, f"{command} --yes --initiator kim --reason hung")
+    assert "ECS stops 2 of the 3 nodes at once" in said
+    assert "volumes that outlive their tasks" in said
+    cluster.wait(120)
+    assert cluster.world.cluster.has_quorum()
+    assert "kim has unlocked node-1 and node-2 until" in cluster.message("nodes are unlocked")
+    assert cluster.run(0, "status").startswith("unlocked kim has unlocked node-1 and node-2")
+    assert (locked(cluster), cluster.json(0, "status")["next"].split("`")[1]) == (
+        ["node-3"],
+        "quorumshift resume",
+    )
+
+    cluster.run(0, "resume")
+    cluster.until_ended()
+    assert (cluster.revisions(), len(locked(cluster)), subjects(cluster)[-1]) == (
+        NEW,
+        3,
+        "deployed",
+    )
+    assert subjects(cluster).count("the guard is back") == 1
+
+
+def test_all_nodes_may_restart_together(cluster):
+    assert "No deployment waits" in cluster.run(0, "unlock --all --for 20m --yes")
+    cluster.wait(30)
+    assert locked(cluster) == []
+    cluster.somebody_deploys()
+    cluster.until_ended()
+    assert (cluster.revisions(), subjects(cluster)[-1], locked(cluster)) == (NEW, "deployed", [])
+    cluster.wait(1200)
+    assert (len(locked(cluster)), subjects(cluster)[-1]) == (3, "the guard is back")
+
+
+def test_nothing_is_rolled_back_until_it_has_ended(cluster):
+    cluster.somebody_deploys()
+    cluster.until(lambda: "12" in cluster.revisions())
+    cluster.run(0, "unlock node-3 --for 10m --yes")
+    cluster.world.aws.alarms.add(ALARM)
+    cluster.wait(590)
+    assert not any("back" in one for one in subjects(cluster))
+    cluster.until_ended()
+    assert "rolled back (AlarmRang)" in subjects(cluster)
+
+
+def test_it_outlasts_a_tool_that_removes_the_tags(cluster):
+    cluster.run(0, "unlock node-2 --yes")
+    cluster.world.aws.service_tags["node-2"].clear()
+    cluster.wait(700)
+    assert locked(cluster) == ["node-1", "node-3"]
+    cluster.run(0, "unlock node-3 --yes")
+    assert list(cluster.json(0, "status")["unlock"]["tasks"]) == ["node-2", "node-3"]
+
+
+def test_it_needs_neither_the_table_nor_a_function_nor_a_node(cluster):
+    cluster.world.calls.outage("dynamodb", 7200)
+    cluster.world.calls.outage("lambda", 120)
+    hang(cluster, "node-1", "node-2", "node-3")
+    said = cluster.run(0, "unlock --all --yes")
+    assert "Only the services' tags say it" in said
+    assert "within ten minutes" in said
+    for task in cluster.world.service.tasks:
+        cluster.world.cluster.at(task.address).up = True
+    cluster.wait(1300)
+    assert locked(cluster) == []
+
+
+def test_a_tag_is_enough_as_the_manual_says(cluster):
+    tags = cluster.world.aws.service_tags["node-2"]
+    tags[TAG] = f"until:{cluster.world.hub.now + 3600:.0f} tasks:all"
+    cluster.wait(700)
+    assert locked(cluster) == ["node-1", "node-3"]
+    assert "Somebody has unlocked node-2" in cluster.message("nodes are unlocked")
+    tags[TAG] = ENDED
+    cluster.wait(700)
+    assert len(locked(cluster)) == 3
+    assert subjects(cluster) == ["nodes are unlocked", "the guard is back"]
+
+
+def test_with_one_service_a_node_is_a_task_and_its_data_may_be_lost(tmp_path):
+    with terminal("double", tmp_path) as at:
+        at.world.hub.looks = lambda: None
+        first, *_ = at.world.service.tasks
+        assert "start empty, and copy the data" in at.run(0, f"unlock {first.address} --yes")
+        at.wait(700)
+        assert [bool(task.locked_until) for task in at.world.service.tasks] == [False, True, True]
+        assert "DATA MAY BE LOST FOR GOOD" in at.run(0, "unlock --all --yes")
+        at.world.watcher.wrong.clear()
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("unlock --yes", "name some nodes, or write --all"),
+        ("unlock node-1 --all --yes", "name some nodes, or write --all"),
+        ("unlock node-9 --yes", "some of: node-1, node-2, node-3"),
+        ("unlock --all --for 49h --yes", "at most 48h"),
+        ("unlock --all", "add --yes"),
+    ],
+)
+def test_bad_usage_releases_nothing(cluster, line, said):
+    assert said in cluster.run(2, line)
+    assert len(locked(cluster)) == 3
+
+
+def test_a_pause_holds_the_next_node_for_longer_than_a_node_may_take(tmp_path):
+    with terminal("static,outside,unbaked", tmp_path) as at:
+        assert "no deployment goes forward" in at.run(4, "pause")
+        at.somebody_deploys()
+        at.until(lambda: "12" in at.revisions())
+        at.json(0, "pause --initiator kim --reason lunch")
+        at.wait(1000)
+        assert sorted(at.revisions()) == ["11", "11", "12"]
+        assert "paused: kim (lunch) has paused it" in at.run(0, "status")
+        at.json(0, "resume")
+        at.until_ended()
+        assert at.revisions() == NEW
+
+
+def test_at_its_deadline_a_paused_deployment_is_held(tmp_path):
+    with terminal("static,outside,unbaked", tmp_path) as at:
+        at.somebody_deploys()
+        at.until(lambda: "12" in at.revisions())
+        at.run(0, "pause")
+        at.until_ended()
+        assert sorted(at.revisions()) == ["11", "11", "12"]
+        at.run(0, "resume --yes")
+        assert at.revisions() == NEW
+
+
+def test_one_rule_may_be_skipped_for_one_deployment(tmp_path):
+    with terminal("static,outside", tmp_path) as at:
+        assert "no deployment is under way" in at.run(4, "resume --skip baking --yes")
+        at.somebody_deploys()
+        at.until(lambda: "12" in at.revisions())
+        at.wait(60)
+        began = at.world.hub.now
+        assert "may be on every node by then" in at.run(0, "resume --skip baking --yes")
+        at.until_ended()
+        assert (at.revisions(), at.world.hub.now - began < 200) == (NEW, True)
+        assert at.world.watcher.wrong.pop("unbaked")
+
+
+@pytest.mark.parametrize("shape", ["static", "double"])
+def test_an_alarm_from_before_the_deployment_does_not_keep_the_fix_out(tmp_path, shape):
+    with terminal(f"{shape},outside,unbaked", tmp_path) as at:
+        at.world.aws.alarms.add(ALARM)
+        at.wait(60)
+        at.somebody_deploys()
+        at.until_ended()
+        assert (at.revisions(), subjects(at)) == (NEW, ["started", "deployed"])
+
+
+def test_but_one_that_fires_before_a_late_execution_comes_counts(tmp_path):
+    with terminal("double,outside,deaf", tmp_path) as at:
+        at.world.hub.after(60, lambda: at.world.aws.alarms.add(ALARM))
+        at.somebody_deploys()
+        at.until_ended()
+        assert (at.revisions(), subjects(at)[-1]) == (OLD, "rolled back (AlarmRang)")
+
+
+def test_a_lost_quorum_is_reported_within_a_minute_without_advice_that_would_refuse(cluster):
+    hang(cluster, "node-1", "node-2")
+    cluster.world.event("ECS Task State Change")
+    cluster.wait(60)
+    assert "node-1 and node-2 do not report healthy" in cluster.message("has lost its quorum")
+    cluster.wait(700)
+    assert subjects(cluster).count("the Raft cluster has lost its quorum") == 1
+    said = " ".join((cluster.run(0, "status"), *(text for *_, text in cluster.world.aws.messages)))
+    assert "quorumshift recover" not in said
+
+
+def test_wait_gives_up_after_its_timeout_and_the_deployment_goes_on(tmp_path, monkeypatch):
+    with terminal("static,outside", tmp_path) as at:
+
+        def deploy(*_, **__):
+            at.world.update_all(at.world.register("first"))
+            return type("Ran", (), {"returncode": 0})
+
+        monkeypatch.setattr("quorumshift.cli.commands.wait.subprocess.run", deploy)
+        assert "--timeout has passed" in at.run(1, "wait --timeout 2m deploy")
+        at.until_ended()
+        assert at.revisions() == NEW
