@@ -474,10 +474,13 @@ class _Done(TypedDict):
     message: str
 
 
-class _Paused(_Done):
-    """``deployment``: its id."""
+class _Paused(TypedDict):
+    """``deployment``: its id.
+    ``message``: what was done, for a person.
+    """
 
     deployment: str
+    message: str
 
 
 _EXECUTION = Annotated[dict[str, Any], Together((Record, _Followed))]

@@ -137,7 +137,7 @@ class Reconciler:
             found = self._send_done(found, seen, record)
         if not (followed or seen.missing):
             found = self._follow(found, seen, scheduled=scheduled)
-        if not (no_cluster or (record and record.is_open)) and self._needs_repair(decision):
+        if not (no_cluster or (record and record.is_open)) and self._needs_repair(seen, decision):
             found = self._start_repair(found)
         elif _is_watched(seen):
             found = self._start_watch(found)
@@ -241,8 +241,10 @@ class Reconciler:
         seen = self._at_rest(stored, guard.observe(guard.deployments.resolved(stored)))
         return Repairing(last.poll, last.polls + 1, PAUSE_SECONDS, done=not _is_watched(seen))
 
-    def _needs_repair(self, decision: Decision) -> bool:
-        return decision.move.pending or self._must_watch(decision.poll)
+    def _needs_repair(self, seen: Observation, decision: Decision) -> bool:
+        """An outage has no step, but the loop reports it if it lasts."""
+        is_down = self._outage(seen) and any(one.desired for one in seen.tasks)
+        return decision.move.pending or self._must_watch(decision.poll) or bool(is_down)
 
     def _must_watch(self, poll: Poll) -> bool:
         """A held version may crash at any time. If it votes by itself, each of its tasks leaves a
@@ -268,7 +270,7 @@ class Reconciler:
                 guard.sweep_without_state()
                 return replace(last, poll=poll, polls=last.polls + 1, pause=int(IDLE))
             decision = decide(seen, poll, guard.limits)
-            if (seen.record and seen.record.is_open) or not self._needs_repair(decision):
+            if (seen.record and seen.record.is_open) or not self._needs_repair(seen, decision):
                 guard.remember(seen)
                 return replace(last, poll=poll, done=True)
             poll, pause = guard.carry_out(seen, decision)

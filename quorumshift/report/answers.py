@@ -58,8 +58,7 @@ def _next(found: Status, quorum: bool | None) -> str:
     if found["cluster"] is None:
         return "run `quorumshift doctor`"
     if quorum is False:
-        (fix,) = (str(gap["fix"]) for gap in found["gaps"] if gap["code"] == QUORUM_LOST)
-        return f"{fix}; it asks before it acts" if "recover" in fix else fix
+        return "stop no task, and run `quorumshift recover`; it asks before it acts"
     if found.get("hold") and not execution:
         return str(found["hold"]["ways"])
     if deployment.get("waits"):

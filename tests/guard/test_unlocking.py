@@ -68,6 +68,11 @@ def test_what_is_stored_holds_unless_a_tag_says_otherwise(tags, now, until):
     assert (BOTH.is_on(4599.0), BOTH.is_on(4600.0)) == (True, False)
 
 
+def test_a_service_whose_own_tag_has_run_out_is_locked_again():
+    found = current(BOTH, tagged(BOTH.tags("s0"), {TAG: "until:950 tasks:all"}), 1000.0)
+    assert found == replace(BOTH, tasks={"s0": ()})
+
+
 def test_the_ended_tag_of_another_service_ends_nothing():
     first = replace(BOTH, tasks={"s0": ()})
     assert current(first, tagged({}, {TAG: ENDED}), 1000.0) == first

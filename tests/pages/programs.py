@@ -25,7 +25,7 @@ CDK = {
 }
 """What the pages use of the CDK's own command, which comes from npm."""
 PLAIN = {
-    *(".", "cd", "curl", "docker", "export", "git", "gh"),
+    *(".", "cd", "curl", "date", "docker", "export", "git", "gh"),
     *("mkdir", "openssl", "pip", "pipx", "python3", "pytest", "vault"),
 }
 """Anybody's programs. What the README does with them is run: tests/wheels/test_readme.py."""

@@ -96,9 +96,9 @@ def current(stored: Unlock | None, services: Services, now: float) -> Unlock | N
         latest = max(on, key=lambda one: one.until)
         if stored and stored.until == latest.until:  # a tool may have removed some of the tags
             latest = stored
-        return replace(
-            latest, tasks={**latest.tasks, **{n: t for u in on for n, t in u.tasks.items()}}
-        )
+        kept = {name: ids for name, ids in latest.tasks.items() if name not in said}
+        tagged = {name: ids for one in on for name, ids in one.tasks.items()}
+        return replace(latest, tasks=dict(sorted({**kept, **tagged}.items())))
     if stored is None or now - stored.until >= _KEPT_SECONDS:
         return None
     is_ended = any(said[name].until == 0 for name in said.keys() & stored.tasks.keys())

@@ -18,6 +18,7 @@ from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest, MissingResource, ObservationFailed
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
+from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.outage import outage, with_advice
 from quorumshift.guard.views import plan
@@ -66,8 +67,11 @@ class GuardViews(Views):
             return super().health(seen, gaps)
         each, unlock = self._reader.services(), self._unlock
         found = outage(seen, unlock.marking(each) if unlock else each)
-        said = super().health(seen, [with_advice(gap, found) for gap in gaps])
-        return {**said, "next": found.advice} if found and (found.waiting or not unlock) else said
+        gaps = [with_advice(gap, found) for gap in gaps]
+        lost = next((gap.fix for gap in gaps if gap.code == QUORUM_LOST), "")
+        advice = found.advice if found else lost
+        is_next = advice and (not unlock or (found and found.waiting))
+        return super().health(seen, gaps) | ({"next": advice} if is_next else {})
 
     @cached_property
     def _unlock(self) -> Unlock | None:
