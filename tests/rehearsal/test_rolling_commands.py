@@ -12,6 +12,7 @@ from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from quorumshift.config import load
 from quorumshift.config.settings import evidence_group
+from quorumshift.domain.cluster.replacement import task_id
 from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
 from tests.pages.blocks import is_excerpt, shown
 from tests.pages.test_output import INSTALLS
@@ -83,7 +84,7 @@ def while_nothing_runs(stage: Stage) -> None:
     stage.run(0, "resume", "--accept-cluster", "--yes")
     assert stage.run(0, "verify")[0].startswith("Healthy")
     where = ("--region", REGION, "--profile", "stage", "--debug")
-    assert stage.json(0, "wait", *where, "true") == {"unchanged": True}
+    assert stage.json(0, "wait", *where, "--timeout", "5m", "true") == {"unchanged": True}
 
 
 def a_held_deployment_is_stopped(stage: Stage) -> None:
@@ -145,6 +146,30 @@ def protected(stage: Stage) -> dict[str, bool]:
     return {one["taskArn"]: one["protectionEnabled"] for one in found}
 
 
+def the_operator_overrules(stage: Stage) -> None:
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    why = ("--reason", "it hangs (again)", "--initiator", "ada")
+    with stage.on_a_terminal("no\n"):
+        assert "The others are no quorum" in stage.run(4, "unlock", "--all")[1]
+    node = nodes(stage)[0]
+    done = stage.json(0, "unlock", node["stableName"], "--for", "2h", "--yes", *why, *where)
+    assert done["released"] == [node["task"]]
+    free = [task_id(task) for task, is_locked in protected(stage).items() if not is_locked]
+    assert free == [task_id(node["task"])]
+    first = " ".join(stage.run(0, "status")[0].partition("\nquorum")[0].split())
+    assert re.fullmatch(r"unlocked ada has unlocked \S+ until .* UTC: it hangs \(again\)\.", first)
+    stage.run(0, "resume")
+    assert len(nodes(stage)) == 3
+
+    stage.run(0, "deploy", "--yes", "--no-wait")
+    until(lambda: (stage.json(0, "status")["execution"] or {}).get("deployment"), SECONDS)
+    stage.json(0, "pause", *why, *where)
+    assert "Without the rule baking" in stage.run(0, "resume", "--skip", "baking", "--yes")[1]
+    until(lambda: "paused: ada" in stage.run(0, "status")[0], SECONDS)
+    stage.run(0, "resume")
+    assert stage.json(0, "watch")["ending"] == "deployed"
+
+
 def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     configuration, before = load(stage.described), protected(stage)
     (stage.folder / "python").mkdir()
@@ -188,7 +213,10 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
 STEPS = (
     Step(
         while_nothing_runs,
-        uses=("resume --accept-cluster", "wait --config --region --profile --debug --output"),
+        uses=(
+            "resume --accept-cluster",
+            "wait --timeout --config --region --profile --debug --output",
+        ),
     ),
     Step(a_held_deployment_is_stopped),
     Step(
@@ -200,6 +228,15 @@ STEPS = (
     ),
     Step(a_rollback_is_approved, needs=(a_held_deployment_is_resumed,)),
     Step(the_action_deploys),
+    Step(
+        the_operator_overrules,
+        uses=(
+            "unlock --all --for --reason --initiator --yes",
+            "unlock --config --region --profile --debug --output",
+            "pause --reason --initiator --config --region --profile --debug --output",
+            "resume --skip",
+        ),
+    ),
     Step(
         the_guard_is_removed_and_installed_again,
         uses=(
