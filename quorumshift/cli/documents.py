@@ -468,12 +468,6 @@ class _Released(TypedDict):
     released: list[str]
 
 
-class _Done(TypedDict):
-    """``message``: what was done, for a person."""
-
-    message: str
-
-
 class _Paused(TypedDict):
     """``deployment``: its id.
     ``message``: what was done, for a person.
@@ -499,7 +493,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "stop": _EXECUTION | Annotated[dict[str, Any], Together((_Named, StopResult))],
     "pause": _Paused,
     "unlock": Annotated[dict[str, Any], Together((Unlock, _Released))],
-    "resume": _EXECUTION | _Done,
+    "resume": _EXECUTION,
     "rollback": _EXECUTION | Declined,
     "replace": Replaced,
     "recover": Recovered,

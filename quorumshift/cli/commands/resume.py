@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed, default_name, launch
 from quorumshift.cli.commands.overrule import overruler
-from quorumshift.cli.commands.watch import add_timeout
+from quorumshift.cli.commands.watch import add_timeout, conclude
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import (
     CODES,
@@ -19,7 +19,6 @@ from quorumshift.cli.service import (
     add_wait,
     add_web,
     explained,
-    put,
     somebody,
     tell,
 )
@@ -89,8 +88,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         )
     guard = overruler(service)
     if not (options.skip or options.accept_cluster) and (done := _give_back(guard)):
-        put(options.output, {"message": done}, lambda: done)
-        return ExitCode.OK
+        return _done(service, options, done)
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise InvalidRequest("there is no terminal to ask you on; add --yes to go on unasked")
     if options.accept_cluster:
@@ -101,7 +99,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         request["overrideFreeze"] = options.override_freeze
     checked(request, usual)
     if (hold := nodes.hold()) is None and options.skip:
-        return _skip(guard, Rule(options.skip), options)
+        return _skip(service, guard, Rule(options.skip), options)
     if hold is None:
         return _refuse("no deployment is held; `quorumshift status` shows what is under way")
     if hold.twins:
@@ -137,7 +135,7 @@ def _give_back(guard: Overruler) -> str:
     return ""
 
 
-def _skip(guard: Overruler, rule: Rule, options: argparse.Namespace) -> int:
+def _skip(service: Service, guard: Overruler, rule: Rule, options: argparse.Namespace) -> int:
     if not (record := guard.unfinished()):
         return _refuse("no deployment is under way; `quorumshift status` shows the last one")
     tell(_risk_of(rule))
@@ -145,7 +143,14 @@ def _skip(guard: Overruler, rule: Rule, options: argparse.Namespace) -> int:
         return _refuse("you said no")
     guard.skip(record, rule)
     text = f"Deployment {record.id} passes the rule {rule}. Follow it with `quorumshift watch`."
-    put(options.output, {"message": text}, lambda: text)
+    return _done(service, options, text)
+
+
+def _done(service: Service, options: argparse.Namespace, text: str) -> int:
+    """JSON has always been the record of an execution, so there is none if none runs."""
+    tell(text)
+    if options.output == "json" and (last := service.executions.latest()) and last.running:
+        conclude(service, last, options.output)
     return ExitCode.OK
 
 
