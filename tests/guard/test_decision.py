@@ -572,6 +572,16 @@ def test_a_rule_that_is_skipped_holds_no_node(rule, keys):
     assert found.poll.deployment.stages[0].status == "done"
 
 
+def test_and_hides_no_later_one():
+    known = three(skips=(Rule.STABILISING, Rule.BAKING), paused="kim")
+    assert step(decided(ONE, known, BAKES, memory={"steady_since": 999.0})) is Rule.PAUSED
+
+
+def test_only_the_deployment_skips_it():
+    done = record(status=Status.SUCCEEDED, skips=(Rule.STABILISING,))
+    assert alone("new1 new1 new1", done, since=999.0) is Rule.STABILISING
+
+
 def test_the_copies_are_compared_all_the_same():
     known, differ = three(skips=(Rule.COPIES_UNKNOWN, Rule.COPIES_DIFFER)), Agreement.DIFFER
     assert decided(ONE, known, COMPARES).move.compare

@@ -49,8 +49,8 @@ def moved(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **
     def changed(one):
         given = (service or {}).get(one.name, service or {})
         fields = {key: value for key, value in given.items() if not key[-1].isdigit()}
-        if "unproven" in fields:
-            fields["unproven"] = frozenset(tasks[at] for at in fields["unproven"].split())
+        for key in fields.keys() & {"unproven", "unlocked"}:
+            fields[key] = frozenset(tasks[at] for at in fields[key].split())
         if "due" in fields:
             fields["due"] = {tasks[at]: why for at, why in fields["due"].items()}
         return replace(one, **fields)
@@ -650,3 +650,10 @@ def test_it_is_only_the_first_node_that_it_speaks_of():
 def test_all_services_may_be_gone():
     move = next_move(observation("good0:failed").facts, [], None, managed=True)
     assert (move.step, move.due) == (None, ())
+
+
+def test_a_new_node_gets_its_vote_without_the_locks_that_the_operator_has_forbidden():
+    free = {"n0": UNLOCKED, "n1": UNLOCKED, "service": {"unlocked": "n0 n1 n2"}}
+    assert step(STEADY, n2=LEARNS, **free) == "promote n2"
+    assert step(STEADY, n2=OUTSIDE, can=AUTOMATIC, **free) == "admit n2"
+    assert step(STEADY, n2=LEARNS | {"locked_until": LATER}, desired=4) == "promote n2"

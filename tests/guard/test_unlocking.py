@@ -7,6 +7,7 @@ import pytest
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
 from quorumshift.guard.decisions.outage import Outage, outage, with_advice
+from quorumshift.guard.decisions.state import State
 from quorumshift.guard.decisions.unlocking import ENDED, TAG, WHO_TAG, Unlock, current
 from tests.guard.observations import DOWN, observation, says
 from tests.guard.situations import services
@@ -54,7 +55,8 @@ def test_a_later_one_keeps_the_nodes_of_the_earlier():
     [
         ((), 1000.0, 4600.0),
         (({TAG: "until:500 tasks:all"},), 1000.0, 4600.0),
-        (({TAG: "soon"},), 1000.0, 4600.0),
+        (({TAG: "until:soon tasks:all"},), 1000.0, 4600.0),
+        (({TAG: "until:5000"},), 1000.0, 4600.0),
         (({TAG: "until:5000 tasks:all"}, {TAG: "until:2000 tasks:all"}), 1000.0, 5000.0),
         (({}, {TAG: ENDED}), 1000.0, 1000.0),
         (({}, {TAG: ENDED}), 5000.0, 4600.0),
@@ -71,6 +73,20 @@ def test_what_is_stored_holds_unless_a_tag_says_otherwise(tags, now, until):
 def test_a_service_whose_own_tag_has_run_out_is_locked_again():
     found = current(BOTH, tagged(BOTH.tags("s0"), {TAG: "until:950 tasks:all"}), 1000.0)
     assert found == replace(BOTH, tasks={"s0": ()})
+
+
+def test_the_state_heeds_the_tags_until_their_time():
+    state = State().heeding(tagged({TAG: "until:2000 tasks:all"})[::-1], 1000.0)
+    assert (state.unlocked(1999.0), state.unlocked(2000.0)) == (
+        Unlock(1000, 2000, {"s0": ()}),
+        None,
+    )
+
+
+def test_the_nodes_are_named_in_order():
+    both = current(None, tagged(BOTH.tags("s0"), BOTH.tags("s1"))[::-1], 900.0)
+    many = replace(BOTH, tasks={"s1": tuple("hgfedc")}).after(BOTH)
+    assert (both.nodes, many.tasks["s1"]) == (BOTH.nodes, ("ab12cd34", *"cde", "ef", *"fgh"))
 
 
 def test_the_ended_tag_of_another_service_ends_nothing():
@@ -120,6 +136,7 @@ def test_it_says_what_is_down_with_ecss_own_reason():
         "s2 does not report healthy, and ECS runs no task of s0 and s1. ECS says: (service s1) was "
         "unable to place a task."
     )
+    assert "says" not in down.text(tagged({}, {}))
     assert found(**TWO).text() == "s1 and s2 do not report healthy."
 
 
