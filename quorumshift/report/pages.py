@@ -108,6 +108,8 @@ def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def _revision(serving: Mapping[str, Any]) -> str:
+    if not serving["taskDefinition"]:
+        return "not known: no task is healthy"
     return f"{short(serving['taskDefinition'])}, {serving['image']}"
 
 

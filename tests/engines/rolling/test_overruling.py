@@ -225,6 +225,7 @@ def test_a_lost_quorum_is_reported_within_a_minute_without_advice_that_would_ref
     assert subjects(cluster).count("the Raft cluster has lost its quorum") == 1
     said = " ".join((cluster.run(0, "status"), *(text for *_, text in cluster.world.aws.messages)))
     assert "quorumshift recover" not in said
+    assert "not known: no task is healthy" in said
 
 
 def test_wait_gives_up_after_its_timeout_and_the_deployment_goes_on(tmp_path, monkeypatch):
