@@ -147,7 +147,7 @@ def _skip(service: Service, guard: Overruler, rule: Rule, options: argparse.Name
 
 
 def _done(service: Service, options: argparse.Namespace, text: str) -> int:
-    """JSON has always been the record of an execution, so there is none if none runs."""
+    """Its JSON is the record of an execution, so there is none if none runs."""
     tell(text)
     if options.output == "json" and (last := service.executions.latest()) and last.running:
         conclude(service, last, options.output)
