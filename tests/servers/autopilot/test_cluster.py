@@ -136,8 +136,8 @@ def test_a_server_is_replaced_with_tls_and_the_least_rights(start, name, tmp_pat
     control = bench.client(bench.access(bench.token(LEAST[name]) if name in LEAST else MANAGEMENT))
     assert bench.write("before", "1", via[0])
     bench.boot(new)
-    persist(bench, lambda: control.admit(new, via))
-    control.admit(new, via)
+    for _ in ("first", "repeated"):
+        persist(bench, lambda: control.admit(new, via))
     view = control.observe([*via, new])
     assert standings(view)[new] is RaftRole.VOTER
     bench.wait_whole([*via, new])
@@ -147,7 +147,7 @@ def test_a_server_is_replaced_with_tls_and_the_least_rights(start, name, tmp_pat
         until(bench, "its lead", lambda: leader(control.observe([*via, new])) == new)
     else:
         with pytest.raises(ChangeRefused, match=r"raft\.without"):
-            control.transfer(ids(view)[new], via)
+            persist(bench, lambda: control.transfer(ids(view)[new], via))
         old = next(one for one in via if one != old)
     persist(bench, lambda: control.remove(ids(view)[old], via))
     if not bench.kind.leave:
