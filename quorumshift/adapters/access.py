@@ -28,6 +28,8 @@ class NodeCredentials:
     ``certificate``, ``key``: the client's own.
     ``username``, ``password``: of a user who may change the members.
     ``token``: a bearer token.
+    ``previous``: the secret's version before this one. While a deployment rotates the password or
+    the authority, some nodes still have that.
     """
 
     ca: str = ""
@@ -36,9 +38,18 @@ class NodeCredentials:
     username: str = ""
     password: str = field(default="", repr=False)
     token: str = field(default="", repr=False)
+    previous: NodeCredentials | None = field(default=None, repr=False)
+
+    @property
+    def logins(self) -> tuple[NodeCredentials, ...]:
+        """These credentials, and then the previous ones if those sign in otherwise."""
+        old = self.previous
+        login = (old.username, old.password, old.token) if old else ()
+        differs = any(login) and login != (self.username, self.password, self.token)
+        return (self, old) if old and differs else (self,)
 
 
-_KEYS = tuple(one.name for one in fields(NodeCredentials))
+_KEYS = tuple(one.name for one in fields(NodeCredentials) if one.name != "previous")
 _PAIRS = (("certificate", "key"), ("username", "password"))
 SECRET_CONTENT = f"some of {', '.join(_KEYS)}"
 
@@ -84,6 +95,10 @@ class Access:
         self._name = name
         self._fresh_until = 0.0
 
+    def expect_rotation(self) -> None:
+        """Have the next call read the secret again: a deployment may bring a new one."""
+        self._fresh_until = min(self._fresh_until, time.monotonic())
+
     def refresh(self, ahead: float = 0.0) -> None:
         """Read the credentials, unless they stay cached for ``ahead`` more seconds.
 
@@ -110,21 +125,27 @@ class Access:
                     f"({reason}); ca, certificate and key are texts in PEM, with their first and "
                     "last lines, and the key has no passphrase"
                 ) from None
-            token = f"Bearer {found.token}" if found.token else ""
-            self.known, self.security = found, Security(tls, self._name, token)
+            tokens = (f"Bearer {one.token}" if one.token else "" for one in found.logins)
+            self.known, self.security = found, Security(tls, self._name, *tokens)
         self._fresh_until = time.monotonic() + _FRESH_SECONDS
 
 
 def context(credentials: NodeCredentials) -> ssl.SSLContext:
     """Build the TLS context, with the client certificate if there is one. Raises
     ``ssl.SSLError`` if the certificates cannot be used."""
-    # Python takes only ASCII, and the comments of a bundle may have other letters.
-    authorities = credentials.ca.encode("ascii", "replace").decode()
-    made = ssl.create_default_context(cadata=authorities or None)
+    made = ssl.create_default_context(cadata=_ascii(credentials.ca) or None)
+    if credentials.previous and credentials.previous.ca:
+        with contextlib.suppress(ssl.SSLError, ValueError):  # it may be why there is a new version
+            made.load_verify_locations(cadata=_ascii(credentials.previous.ca))
     if credentials.certificate:
         with _in_memory(f"{credentials.certificate}\n{credentials.key}\n") as path:
             made.load_cert_chain(path, password="")  # or OpenSSL asks for one at the terminal
     return made
+
+
+def _ascii(bundle: str) -> str:
+    """Python takes only ASCII, and the comments of a bundle may have other letters."""
+    return bundle.encode("ascii", "replace").decode()
 
 
 @contextlib.contextmanager

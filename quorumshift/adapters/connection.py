@@ -68,11 +68,13 @@ class Security:
     ``tls``: verifies the server; ``None``: no TLS.
     ``name``: what the server's certificate must name; empty: its address.
     ``token``: the header ``Authorization``; empty: none is sent.
+    ``old_token``: is sent instead if the server refuses ``token``.
     """
 
     tls: ssl.SSLContext | None = None
     name: str = ""
     token: str = field(default="", repr=False)
+    old_token: str = field(default="", repr=False)
 
 
 PLAIN = Security()

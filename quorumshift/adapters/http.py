@@ -14,8 +14,8 @@ import socket
 import ssl
 import threading
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
-from typing import Any, cast
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple, cast
 from urllib.parse import urlsplit
 
 from quorumshift.adapters.connection import (
@@ -35,6 +35,7 @@ from quorumshift.adapters.connection import (
 SUCCESS = range(200, 300)
 NO_PAGE, COMMON_NAME = "404 page not found", "CommonName of client"
 """How Go's plain-text errors begin. No other text is quoted: a stranger may echo our token."""
+_REFUSED = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
 _STRANGER = "does something else listen there?"
 
 
@@ -129,9 +130,40 @@ def request(
 
     ``seconds`` covers connecting, sending and reading. ``reply_seconds``: the most of them after
     the request was sent. ``pool``: only for a request that may be sent twice. Raises ``NotSent`` or
-    ``NoReply``, the latter also if the caller cannot read or parse the body.
+    ``NoReply``, the latter also if the caller cannot read or parse the body. A refusal has changed
+    nothing, so the request is then repeated with ``security.old_token``.
     """
     deadline = Deadline(seconds)
+    repeats = security.old_token and not isinstance(body, Upload)
+    old = [replace(security, token=security.old_token)] if repeats else []
+    for one in (security, *old):
+        limits = _Limits(deadline, connect_seconds, reply_seconds)
+        with _exchange(address, port, path, body, one, method, headers, limits, pool) as response:
+            if response.status not in _REFUSED or not old or one is old[0]:
+                yield response
+                return
+
+
+class _Limits(NamedTuple):
+    deadline: Deadline
+    connect_seconds: float
+    reply_seconds: float
+
+
+@contextlib.contextmanager
+def _exchange(  # those of request
+    address: str,
+    port: int,
+    path: str,
+    body: Mapping[str, object] | Upload,
+    security: Security,
+    method: str,
+    headers: Mapping[str, str] | None,
+    limits: _Limits,
+    pool: ConnectionPool | None,
+) -> Iterator[http.client.HTTPResponse]:
+    deadline, connect_seconds, reply_seconds = limits
+    seconds = deadline.seconds
     host, port = endpoint(address, port)
     sent = {**(headers or {}), **({"Authorization": security.token} if security.token else {})}
     connection = http.client.HTTPConnection("", port)
@@ -190,7 +222,8 @@ def post(
             text = response.read(MOST_BYTES)
             if security.token and not strict and response.status >= http.client.MULTIPLE_CHOICES:
                 # A refusal is quoted, and may echo the token.
-                text = text.replace(security.token.removeprefix("Bearer ").encode(), b"***")
+                for token in filter(None, (security.token, security.old_token)):
+                    text = text.replace(token.removeprefix("Bearer ").encode(), b"***")
             return _parse(response.status, text, strict=strict)
     except NoReply as error:
         if not (reused and isinstance(error.cause, ConnectionError | ssl.SSLError)):

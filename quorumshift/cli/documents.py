@@ -322,6 +322,7 @@ class Status(_Held):
     ``quorum``: whether there is one. ``null``: that is not known, as during an election.
     ``tolerance``: how many more voters may fail. ``null``: there is no quorum, or it is not known.
     ``next``: what the operator should do now, in words.
+    ``nextCommand``: the command of ``next`` that is meant, if there is one.
     ``service``: its name.
     ``serving``: what serves.
     ``deployment``: the one that is in progress.
@@ -341,6 +342,7 @@ class Status(_Held):
     quorum: bool | None
     tolerance: int | None
     next: str
+    nextCommand: str | None
     service: str
     serving: Serving
     deployment: Annotated[dict[str, Any], Together((Deployment, _Stage))] | None

@@ -250,6 +250,9 @@ class Cluster:
     """``managed``: a new task joins, and the old member is removed. ``static``: a node comes back
     under its id, and the members are only read. Empty: ``static`` with ``services`` and without
     the launcher."""
+    may_scale_to_zero: bool = keyword(False)
+    """For a test cluster. When no service wants a task, the guard releases every lock, and accepts
+    an empty cluster afterwards. **Data that are on no lasting volume are lost.**"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -131,6 +131,17 @@ class Pinner:
         gone = (name for name, version in wanted.items() if self._look_up(version, name) == "")
         return next((f"the registry no longer has the image {name}" for name in gone), "")
 
+    def has_moved(self, versions: Versions) -> bool:
+        """Whether one of their tags names another image now, as far as ECR can be asked."""
+        tags = {
+            (image.name, image.digest): version
+            for version in versions.values()
+            for image in version.images
+            if image.digest and not digest_of(image.name)
+        }
+        now = ((self._look_up(one, name), digest) for (name, digest), one in tags.items())
+        return any(found and found != digest for found, digest in now)
+
     def _look_up(self, version: Version, reference: str) -> str | None:
         """The digest that a reference names now. Empty: there is no such image. ``None``: that is
         not known, because it is not in this region's ECR, or ECR does not say."""

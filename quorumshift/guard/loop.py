@@ -4,7 +4,7 @@ the reconcilers all do that with :class:`Guard`."""
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -22,21 +22,28 @@ from quorumshift.domain.recovery.periodic import RENEW_BELOW
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import one_line
+from quorumshift.guard.decisions.advice import next_step, outage_of
 from quorumshift.guard.decisions.cache import Cache
 from quorumshift.guard.decisions.copies import Compared
 from quorumshift.guard.decisions.decision import Decision, decide, place_of
 from quorumshift.guard.decisions.events import Straggling, Updated
-from quorumshift.guard.decisions.identity import Identity, identity_of, recognised
+from quorumshift.guard.decisions.identity import (
+    Identity,
+    identity_of,
+    outsiders,
+    recognised,
+    sparing,
+)
 from quorumshift.guard.decisions.memory import MOST_ITEMS, WAIT, DoneStep, Limits, Observation, Poll
-from quorumshift.guard.decisions.outage import outage
 from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import ServiceState
 from quorumshift.guard.decisions.state import State
-from quorumshift.guard.decisions.verdict import FROZEN
+from quorumshift.guard.decisions.verdict import FROZEN, is_late, is_loading
 from quorumshift.guard.views.messages import GuardMessages
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
+    from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.policy import Capabilities
     from quorumshift.guard.fleet import Listings
     from quorumshift.guard.records import RollingDeployments
@@ -58,13 +65,32 @@ _FRESH_SECONDS = 5.0
 _WAITS_FOR_TIME = (Rule.STABILISING, Rule.BAKING, Rule.APPROVAL, Rule.FREEZE, Rule.PAUSED)
 """While one of these holds, an invocation describes unchanged tasks only once."""
 OUTAGE_SECONDS = 45.0
-"""An election, or the restart of a server, is over sooner."""
+"""After so long an outage is reported. A node that is known to be broken is released before."""
+_LAST_RESORT = (
+    "`quorumshift unlock --all` would let the deployment through, but the new nodes start empty, "
+    "so the data would be lost."
+)
 _ALL = tuple(StepKind)
 _MOST_EARLY = 60
 """How many polls of an execution may end before their time."""
 _WAITS = (("Terraform", 20), ("CloudFormation", 180))
 """Who may wait for a steady state, and for how many minutes by default (the AWS provider's
 ``aws_ecs_service``, "Timeouts"; ECS Developer Guide, "Task scale-in protection")."""
+
+
+def limits_of(settings: Settings, *, compares: bool = False) -> Limits:
+    """Return what the decisions need of the settings."""
+    kind = registry.server_kind(settings.dialect)
+    return Limits(
+        settings.manages_members,
+        settings.node_minutes * 60,
+        settings.node_bake_seconds,
+        settings.roll_back_others,
+        compares,
+        kind.requests(settings),
+        kind.one_way(settings),
+        recovers=bool(settings.recovery_port),
+    )
 
 
 @dataclass
@@ -82,16 +108,8 @@ class Guard:
 
     def __post_init__(self) -> None:
         self.settings, self.clock = (settings := self.deployments.settings), self.deployments.clock
-        self.store, kind = self.deployments.store, registry.server_kind(settings.dialect)
-        self.limits = Limits(
-            settings.manages_members,
-            settings.node_minutes * 60,
-            settings.node_bake_seconds,
-            settings.roll_back_others,
-            self.observer.compares,
-            kind.requests(settings),
-            kind.one_way(settings),
-        )
+        self.store = self.deployments.store
+        self.limits = limits_of(settings, compares=self.observer.compares)
         self.votes_by_itself = settings.manages_members and self.dialect.automatic_promotion
         self._identity: Identity | None = None
         self._read: Listings = {}
@@ -237,14 +255,23 @@ class Guard:
         state = state.heeding(services, cluster.at)
         if unlock := state.unlocked(cluster.at):
             each = unlock.marking(each)
+        if self.is_scaled_to_zero(services):
+            each = tuple(replace(one, unlocked=one.tasks) for one in each)
         if not (follows or any(one.outdated for one in each)):
             cluster = wait_after_scale_in(cluster, roster.scaled_in, settings.policy)
-        facts = derive_facts(cluster, self.dialect, settings.policy)
+        services, known = fleet.with_tasks(services, read), self._identity or Identity()
+        more["outsiders"] = outsiders(cluster, known, services, managed=settings.manages_members)
+        facts = derive_facts(sparing(cluster, more["outsiders"]), self.dialect, settings.policy)
         static = () if settings.manages_members else each
-        facts = replace(facts, observation=recognised(facts, self._identity or Identity(), static))
+        facts = replace(facts, observation=recognised(facts, known, static))
         frozen = why_frozen(settings.freezes, settings.freeze_time_zone, self.clock.now())
-        services = fleet.with_tasks(services, read)
         return Observation(facts, services, each, state.knowing(services), frozen=frozen, **more)
+
+    def is_scaled_to_zero(self, services: Sequence[ServiceState]) -> bool:
+        """Whether no service wants a task, and the configuration lets the data go then."""
+        everyone = len(services) == len(self.settings.ecs_services)
+        wanted = any(one.described["desiredCount"] for one in services)
+        return self.settings.may_scale_to_zero and everyone and not wanted
 
     def sweep(
         self, state: State, failed: list[str], kinds: Collection[StepKind] = _ALL
@@ -323,6 +350,7 @@ class Guard:
                 text = f"{seen.frozen}. It goes on afterwards."
                 poll = self._notify_once(poll, FROZEN, "paused", text)
             poll = self._warn_of_outage(self._warn_of_waits(poll, record), seen)
+            poll = self._warn_of_loading(poll)
         return poll, self._pause(poll, at_rest=move.at_rest)
 
     def _if_table_answers(self, poll: Poll, write: Callable[[], None]) -> Poll:
@@ -411,14 +439,30 @@ class Guard:
         return poll
 
     def _warn_of_outage(self, poll: Poll, seen: Observation) -> Poll:
-        """Name the command that lets a fix in, if the locks keep it from nodes that are down."""
-        since, found = poll.memory.down_since, outage(seen.facts.observation, seen.tasks)
-        if since is None or seen.at - since < OUTAGE_SECONDS or not (found and found.waiting):
+        """Say what to do if the locks keep a deployment from nodes that are down."""
+        since, found = poll.memory.down_since, outage_of(seen, self.limits)
+        released = (one.at for one in poll.steps if one.kind is StepKind.RELEASE)
+        if since is None or seen.at - max((since, *released)) < OUTAGE_SECONDS:
             return poll
-        text = f"{found.text(seen.services)} The rules release no node now. Next: {found.advice}."
-        return self._notify_once(
-            poll, f"down {found.waiting}", "waits for nodes that are down", text
+        if not (advice := next_step(seen, self.limits)) or not poll.memory.left or seen.unlock:
+            return poll
+        down = found.text(seen.services) if found else "No quorum answers."
+        text = f"{down} The rules release no node now. Next: {advice}."
+        if self.limits.managed:
+            text += f" {_LAST_RESORT}"
+        key = f"down {found.waiting if found else ()}"
+        return self._notify_once(poll, key, "waits for nodes that are down", text)
+
+    def _warn_of_loading(self, poll: Poll) -> Poll:
+        memory, now = poll.memory, poll.at
+        if not (memory.loading and is_loading(memory, now) and is_late(memory, now, self.limits)):
+            return poll
+        text = (
+            f"{memory.loading.address} is still loading after {self.settings.node_minutes} "
+            "minutes. Stopped, it would only load again, so the deployment waits. If that is "
+            "usual, raise deployment.node_minutes."
         )
+        return self._notify_once(poll, "loading", "waits for a node that loads", text)
 
     def _notify_once(
         self, poll: Poll, key: str, title: str, text: str, pause: Pause | None = None

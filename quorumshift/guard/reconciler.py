@@ -9,43 +9,32 @@ loop. Only one caller succeeds with that.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from quorumshift.domain.cluster.health import alarms
 from quorumshift.domain.cluster.replacement import ReplacementProgress
-from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum
-from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.maintenance.plan import DUE, DuePlan
 from quorumshift.domain.messages import notice
-from quorumshift.domain.recovery.gaps import (
-    MEMBERSHIP_UNKNOWN,
-    QUORUM_LOST,
-    Gap,
-    find_gaps,
-    first_expiry,
-)
-from quorumshift.domain.recovery.periodic import RENEW_BELOW
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS, RENEW_BELOW
 from quorumshift.domain.rules import Rule
-from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.advice import outage_of
 from quorumshift.guard.decisions.decision import Decision, decide
 from quorumshift.guard.decisions.drains import done_step
 from quorumshift.guard.decisions.events import AtRest, Condemned, Orphaned, Unwatched
+from quorumshift.guard.decisions.identity import Identity
 from quorumshift.guard.decisions.life import ORPHANED
 from quorumshift.guard.decisions.memory import Observation, Poll
-from quorumshift.guard.decisions.nodes import health_text
-from quorumshift.guard.decisions.outage import Outage, outage, with_advice
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status, id_for
 from quorumshift.guard.decisions.services import Services, unsettled
 from quorumshift.guard.decisions.state import State
-from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.verdict import why_locks_run_out
 from quorumshift.guard.decisions.watch import PAUSE_SECONDS, WATCH_SECONDS
 from quorumshift.guard.loop import IDLE, LONGEST_POLL, OUTAGE_SECONDS, Guard
+from quorumshift.guard.reporting import Reporter
 from quorumshift.guard.starting import FOLLOW, RESTART, owner_of
-from quorumshift.guard.views.messages import GuardMessages
 from quorumshift.names import WATCH
 from quorumshift.usecases.periodic import PeriodicResult
 
@@ -64,17 +53,6 @@ _MOST_POLLS = 1500
 """Of one execution of the repair loop, whose history is limited. Then the next one goes on."""
 _SLOW_SECONDS, _STUCK_SECONDS = 60, 600
 """The pause of the repair loop after so long without a step."""
-
-
-@dataclass(frozen=True, slots=True)
-class Reported:
-    """What the periodic reconciler saw and said last."""
-
-    healthy: tuple[str, ...] = ()
-    """The tasks of the healthy voters."""
-    told: int | None = None
-    """How many were healthy by its last message; ``None``: nothing was wrong."""
-    told_at: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,12 +100,15 @@ class Reconciler:
         record = stored.record
         followed = bool(record and record.is_open and self.deploys.last("RUNNING").running)
         if followed:
-            self._announce(stored)
+            self._reporter.unlock(stored)
         if followed and not scheduled:
             return PeriodicResult(("followed",))
         no_cluster = self.bootstrapper.ensure() if self.bootstrapper else ""
         state = guard.deployments.resolved(stored)
         seen, decision = guard.sweep(state, failed, () if followed else tuple(StepKind))
+        if guard.is_scaled_to_zero(seen.services):
+            self._forget_cluster(seen)
+            return PeriodicResult(("scaled to zero",), tuple(failed))
         guard.remember(seen)
         seen = self._at_rest(stored, seen, steady=scheduled and self._is_steady(seen))
         if self.bootstrapper and not (no_cluster or seen.missing):
@@ -143,18 +124,20 @@ class Reconciler:
             found = self._start_watch(found)
         if maintains and not (no_cluster or seen.missing or seen.unlock):
             found = self._maintain(found, seen)
-        return self._report(found, seen, quiet=bool(no_cluster)) if scheduled else found
+        if not scheduled or self._is_coming_back(seen):
+            return found
+        return self._report(found, seen, quiet=bool(no_cluster))
 
     def _at_rest(self, stored: State, seen: Observation, *, steady: bool = False) -> Observation:
         """Store what an observation adds to the state, and report a voter that has failed just
         after its deployment. Returns the observation with the new state."""
         deployments = self.guard.deployments
-        self._announce(seen.state)
+        self._reporter.unlock(seen.state)
         if seen.missing or not seen.services:
             return seen
         state = deployments.outcome(seen.state, AtRest(seen.facts, steady), seen.services).state
         if (watch := state.watch) and watch.failure and not stored.has_failed_late:
-            text = f"{watch.failure.rstrip('. ')}. {_health(seen)}"
+            text = f"{watch.failure.rstrip('. ')}. {seen.health}"
             found = notice.failed_late(
                 deployments.settings.service, watch.deployment, text, final=watch.irreversible
             )
@@ -162,42 +145,17 @@ class Reconciler:
         deployments.save(stored, state)  # if another was faster, the next observation will do
         return replace(seen, state=state)
 
-    def _announce(self, state: State) -> None:
-        """Record and report an unlock, and its end."""
-        if not (unlock := state.unlock):
-            return
-        messages = GuardMessages(self.guard.settings.service)
-        if unlock.is_on(self.guard.clock.now()):
-            cause, found = f"unlocked-{unlock.until:.0f}-{unlock.nodes}", messages.unlocked(unlock)
-        else:
-            cause, found = f"relocked-{unlock.since:.0f}", messages.relocked(unlock)
-        if not self.alerter.sent.was_sent(cause):
-            self.guard.store.journal(Unlock, "unlocks").write(unlock)
-            self.alerter.notify_once(cause, found)
-
-    def _outage(self, seen: Observation) -> Outage | None:
-        static = not (self.guard.limits.managed or seen.missing)
-        return outage(seen.facts.observation, seen.tasks) if static else None
-
-    def _report_outage(self, seen: Observation) -> None:
-        """Once a day for the same nodes."""
-        if found := self._outage(seen):
-            down = "+".join(sorted((*found.mute, *found.gone)))
-            messages = GuardMessages(self.guard.settings.service)
-            message = messages.down(found, seen.services)
-            self.alerter.notify_once(f"down-{down}-{seen.at // SAME_PROBLEM_SECONDS:.0f}", message)
+    @property
+    def _reporter(self) -> Reporter:
+        return Reporter(self.guard, self.alerter)
 
     def _is_steady(self, seen: Observation) -> bool:
         """Whether a held version runs on the same healthy voters as in the last periodic run."""
         if not (seen.record and seen.record.holds(seen.services)):
             return False
-        last, healthy = self._reported.read(), seen.facts.health.healthy
+        last, healthy = self._reporter.reported.read(), seen.facts.health.healthy
         whole = len(healthy) >= seen.facts.observation.desired_voters
         return whole and last is not None and {*last.healthy} == {node.task for node in healthy}
-
-    @property
-    def _reported(self) -> StoredJournal[Reported]:
-        return self.guard.store.journal(Reported, "health", most=1, audited=False)
 
     def _send_done(self, found: PeriodicResult, seen: Observation, last: Record) -> PeriodicResult:
         """Undo the drain of a deployment that has ended halfway. It is tried until a node takes it,
@@ -214,7 +172,7 @@ class Reconciler:
 
     def _maintain(self, found: PeriodicResult, seen: Observation) -> PeriodicResult:
         busy = bool(unsettled(seen.services) or (seen.record and seen.record.is_open))
-        name = self.maintainer.run(seen.facts, _restart, busy=busy, held=bool(_held(seen)))
+        name = self.maintainer.run(seen.facts, _restart, busy=busy, held=bool(seen.held))
         return _started(found, name) if name else found
 
     # The repair loop
@@ -243,7 +201,9 @@ class Reconciler:
 
     def _needs_repair(self, seen: Observation, decision: Decision) -> bool:
         """An outage has no step, but the loop reports it if it lasts."""
-        is_down = self._outage(seen) and any(one.desired for one in seen.tasks)
+        if self.guard.is_scaled_to_zero(seen.services):
+            return False
+        is_down = outage_of(seen, self.guard.limits) and any(one.desired for one in seen.tasks)
         return decision.move.pending or self._must_watch(decision.poll) or bool(is_down)
 
     def _must_watch(self, poll: Poll) -> bool:
@@ -271,17 +231,20 @@ class Reconciler:
                 return replace(last, poll=poll, polls=last.polls + 1, pause=int(IDLE))
             decision = decide(seen, poll, guard.limits)
             if (seen.record and seen.record.is_open) or not self._needs_repair(seen, decision):
-                guard.remember(seen)
+                if poll.memory.down_since and not outage_of(seen, guard.limits):
+                    self._reporter.outage(seen)
+                if not guard.is_scaled_to_zero(seen.services):
+                    guard.remember(seen)
                 return replace(last, poll=poll, done=True)
             poll, pause = guard.carry_out(seen, decision)
             idle = clock.now() - (poll.steps[-1].at if poll.steps else poll.memory.began)
             stuck = idle >= guard.settings.policy.settle_deadline_seconds
             if stuck and guard.limits.managed and find_lost_quorum(seen.facts.observation):
                 self.alerter.report_unreconciled(seen.facts.observation, "")
-            down = (poll.memory.down_since or seen.at) if self._outage(seen) else None
+            down = (poll.memory.down_since or seen.at) if outage_of(seen, guard.limits) else None
             poll = replace(poll, memory=replace(poll.memory, down_since=down))
-            if down and seen.at - down >= OUTAGE_SECONDS:
-                self._report_outage(seen)
+            if down and seen.at - down >= OUTAGE_SECONDS and not self._is_coming_back(seen):
+                self._reporter.outage(seen)
             if stuck or not decision.move.pending or clock.now() >= until:
                 break
             clock.sleep(pause)
@@ -295,7 +258,7 @@ class Reconciler:
         """Give a deployment an execution, unless it is held."""
         deployments, state, services = self.guard.deployments, seen.state, seen.services
         record = state.record
-        if not (state.changed(services) or _held(seen) or (record and record.is_open)):
+        if not (state.changed(services) or seen.held or (record and record.is_open)):
             return found
         if record and record.holds(services) and not (record.frozen and not seen.frozen):
             why = (
@@ -356,79 +319,35 @@ class Reconciler:
     # What the schedule reports
 
     def _report(self, found: PeriodicResult, seen: Observation, *, quiet: bool) -> PeriodicResult:
-        """An election looks like a gap, so a gap counts if a second observation shows it too.
-        ``quiet``: the bootstrap has reported that there is no cluster."""
-        guard, policy = self.guard, self.guard.settings.policy
-        if not seen.services and not guard.store.identity.read():
-            raise MissingResource("the service does not exist yet")
-        if codes := {gap.code for gap in self._gaps(seen)}:
-            guard.clock.sleep(min(policy.stabilisation_seconds, 30))
-            seen = guard.observe(guard.deployments.resolved(guard.store.load()))
-        cluster = seen.facts.observation
-        gaps = [gap for gap in self._gaps(seen) if gap.code in codes]
-        gaps += self._gaps_of_hold(seen)
-        if found.failed:
-            cause = f"A step of the guard has failed: {found.failed[0].rstrip('. ')}"
-            gaps.append(
-                Gap("lock-failed", cause, "run `quorumshift doctor`", first_expiry(cluster))
-            )
-        told = {QUORUM_LOST, MEMBERSHIP_UNKNOWN} if quiet else set()
-        if guard.limits.managed and not quiet and any(gap.code == QUORUM_LOST for gap in gaps):
-            self.alerter.report_unreconciled(cluster, "")
-            told = {QUORUM_LOST}
-        self.alerter.report_gaps((gap for gap in gaps if gap.code not in told), guard.clock.now())
-        guard.remember(seen, always=True)
-        self._report_health(seen)
+        seen, gaps = self._reporter.scheduled(seen, found.failed, quiet=quiet)
+        self.guard.remember(seen, always=True)
+        cluster, policy = seen.facts.observation, self.guard.settings.policy
         late = self.replacer.finish_if_over(cluster, policy) is ReplacementProgress.LATE
         news = (notice.replacement_given_up(cluster),) * late
         return replace(found, gaps=tuple(gaps), messages=(*found.messages, *news))
 
-    def _gaps(self, seen: Observation) -> Iterator[Gap]:
-        cluster = seen.facts.observation
-        if seen.missing:
-            yield Gap(
-                "service-missing",
-                f"The service {and_list(seen.missing)} is gone. If a tool has replaced it, nothing "
-                "guards the new one",
-                "put the names of today's services into cluster.services or names.service, and "
-                "deploy the stack",
-            )
-        if cluster.unsupported:
-            cause = " ".join(cluster.unsupported).rstrip(". ")
-            yield Gap("unsupported", cause, "run `quorumshift status`")
-        down = self._outage(seen)
-        for gap in find_gaps(cluster, self.guard.settings.policy) if seen.services else ():
-            yield gap if self.guard.limits.managed else with_advice(gap, down)
+    # A cluster that is scaled to zero
 
-    def _gaps_of_hold(self, seen: Observation) -> Iterator[Gap]:
-        if not (record := _held(seen)):
-            return
-        ways, expiry = record.ways_out(), first_expiry(seen.facts.observation)
-        cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
-        yield Gap(f"held-{record.id}", f"{cause}. Now {_health(seen).rstrip('.')}", ways)
-        if why := why_locks_run_out(seen):  # its code is new each hour, and so is its message
-            yield Gap(f"locks-run-out-{seen.at // 3600:.0f}", why, ways, expiry)
+    @property
+    def _emptied(self) -> StoredJournal[float]:
+        """When the cluster was last seen scaled to zero."""
+        return self.guard.store.journal(float, "emptied", most=1, audited=False)
 
-    def _report_health(self, seen: Observation) -> None:
-        """Report each change of the tolerance. Outside a hold a node may just be restarting, so
-        the next run must see the same."""
-        facts, stream = seen.facts, self._reported
-        if not facts.known or facts.observation.unsupported:
-            return  # a gap says that
-        cluster, last = facts.observation, stream.read() or Reported()
-        healthy = tuple(sorted(str(node.task) for node in facts.health.healthy))
-        short = len(healthy) < max(len(cluster.voters), cluster.desired_voters)
-        count = len(healthy) if short or alarms(cluster) else None
-        lasts = count is None or healthy == last.healthy or _held(seen)
-        reminds = count is not None and seen.at - last.told_at >= SAME_PROBLEM_SECONDS
-        now = replace(last, healthy=healthy)
-        if lasts and (count != last.told or reminds):
-            text = " ".join((_health(seen), *alarms(cluster)))
-            found = notice.health_changed(self.guard.settings.service, text, well=count is None)
-            self.guard.notifier.publish(found.subject, found.message)
-            now = replace(now, told=count, told_at=seen.at)
-        if now != last:
-            stream.write(now)
+    def _forget_cluster(self, seen: Observation) -> None:
+        """Whichever cluster comes next is the guarded one."""
+        self._emptied.write(seen.at)
+        self.guard.store.identity.write(Identity())
+        if self.bootstrapper and not seen.facts.observation.nodes:
+            self.bootstrapper.forget()
+
+    def _is_coming_back(self, seen: Observation) -> bool:
+        """Whether the nodes may still be starting after that. The last run may have come ten
+        minutes before the desired count was raised."""
+        guard = self.guard
+        if not guard.settings.may_scale_to_zero:
+            return False
+        known, since = guard.store.identity.read() or Identity(), self._emptied.read() or 0.0
+        return not known.members and seen.at - since < EVERY_SECONDS + guard.limits.node_seconds
 
 
 def _started(found: PeriodicResult, execution: str) -> PeriodicResult:
@@ -438,14 +357,6 @@ def _started(found: PeriodicResult, execution: str) -> PeriodicResult:
 def _restart(plan: DuePlan) -> dict[str, object]:
     """The request that replaces the first due node, and the others of its service."""
     return {RESTART: plan.first[0].service, DUE: {one.task: one.due for one in plan.first}}
-
-
-def _health(seen: Observation) -> str:
-    return health_text(seen.facts, seen.tasks)
-
-
-def _held(seen: Observation) -> Record | None:
-    return seen.record if seen.record and seen.record.holds_mixed(seen.services) else None
 
 
 def _is_watched(seen: Observation) -> bool:

@@ -16,7 +16,7 @@ from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.errors import DeploymentRefused, Transient
 from quorumshift.domain.text import one_line
 from quorumshift.guard.decisions.cache import Cache
-from quorumshift.guard.decisions.events import Event, Stopped, Updated
+from quorumshift.guard.decisions.events import Event, Requested, Stopped, Updated
 from quorumshift.guard.decisions.identity import Identity
 from quorumshift.guard.decisions.life import Outcome, Situation, advance
 from quorumshift.guard.decisions.record import BACK, Record, Status, id_for
@@ -206,9 +206,13 @@ class RollingDeployments:
         return applied._replace(refusal=outcome.refusal, services=services)
 
     def outcome(self, state: State, event: Event, services: Services) -> Outcome:
-        """Return what would follow from an event. The registry is asked only for a rollback."""
+        """Return what would follow from an event. The registry is asked only for a rollback, and
+        for a version that looks like the last bad one."""
         found = advance(state, event, self.situation(services))
-        record = found.state.record
+        record, rejected = found.state.record, state.rejected
+        repeated = isinstance(event, Requested) and record and record.repeats
+        if repeated and rejected and self.pinner.has_moved(rejected.versions):
+            return advance(replace(state, rejected=None), event, self.situation(services))
         if found.rolls_back and record and (gone := self.pinner.why_gone(record.versions)):
             return advance(state, event, self.situation(services, gone))
         return found

@@ -23,7 +23,7 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Generic, TypeVar
 
-from quorumshift.adapters.aws.logs import EvidenceLog
+from quorumshift.adapters.aws.logs import EvidenceLog, SentMessageLog
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.adapters.aws.table import NoTable
 from quorumshift.domain.data import from_json, to_json
@@ -62,7 +62,9 @@ class Store:
         self.notices = self.journal(Retirement, NOTICES, most=MOST_NOTICES)
         self.undrained = self.journal(str, "done", most=1)
         self.evidence = StoredEvidence(self, EvidenceLog(logs, group, clock))
-        self.sent = SentCauses(self.journal(str, "sent", audited=False))
+        self.sent = SentCauses(
+            self.journal(str, "sent", audited=False), SentMessageLog(logs, group)
+        )
 
     @functools.cached_property
     def has_table(self) -> bool:
@@ -275,18 +277,25 @@ class StoredEvidence:
 
 @dataclass(frozen=True, slots=True)
 class SentCauses:
-    """Implements ``ports.SentMessages``. While the table is down, no message is held back."""
+    """Implements ``ports.SentMessages``. While the table is down, ``log`` remembers. If that is
+    down too, no message is held back."""
 
     causes: StoredJournal[str]
+    log: SentMessageLog
 
     def was_sent(self, cause: str) -> bool:
         """See ``ports.SentMessages``."""
         with contextlib.suppress(Transient):
             return cause in self.causes.newest_first()
-        return False
+        return self._logged(lambda: self.log.was_sent(cause), otherwise=False)
 
     def claim(self, cause: str) -> bool:
         """See ``ports.SentMessages``."""
         with contextlib.suppress(Transient):
             return self.causes.change(lambda known: known if cause in known else (cause, *known))
-        return True
+        return self._logged(lambda: self.log.claim(cause), otherwise=True)
+
+    def _logged(self, ask: Callable[[], bool], *, otherwise: bool) -> bool:
+        answers = [otherwise]
+        self.causes.store.audit(lambda: answers.append(ask()))
+        return answers[-1]

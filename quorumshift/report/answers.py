@@ -3,6 +3,7 @@ and what to type now. Text and JSON both take them from here."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -16,18 +17,26 @@ Status = Mapping[str, Any]
 
 
 def answers(found: Status) -> dict[str, Any]:
-    """Return the keys ``quorum``, ``tolerance`` and ``next`` for the rest of a status."""
+    """Return the keys ``quorum``, ``tolerance``, ``next`` and ``nextCommand`` of a status."""
     evidence = table(table(found, "cluster"), "evidence")
     tolerance, quorum = evidence.get("tolerance"), None
     if any(gap["code"] == QUORUM_LOST for gap in found.get("gaps", ())):
         quorum = False
     elif evidence.get("leader") and isinstance(tolerance, int) and tolerance >= 0:
         quorum = True
+    advice = found.get("next") or _next(found, quorum)
     return {
         "quorum": quorum,
         "tolerance": tolerance if quorum else None,
-        "next": found.get("next") or _next(found, quorum),
+        "next": advice,
+        "nextCommand": found.get("nextCommand", command_in(advice)),
     }
+
+
+def command_in(advice: str) -> str | None:
+    """The first command that a piece of advice names."""
+    found = re.search(r"`(quorumshift [^`]+)`", advice)
+    return found[1] if found else None
 
 
 def answer_rows(found: Status) -> list[tuple[str, str]]:

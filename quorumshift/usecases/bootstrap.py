@@ -14,6 +14,7 @@ from quorumshift.domain.recovery.bootstrap import (
     BootstrapStep,
     Statuses,
     decide,
+    emptied,
     name_nodes,
     plan_bootstrap,
 )
@@ -57,6 +58,11 @@ class Bootstrapper:
                 raise
             print(one_line(f"the cluster exists, so going on without the bootstrap: {error}"))
             return ""
+
+    def forget(self) -> None:
+        """Let the next tasks start a new, empty cluster. Only while no task is left."""
+        if record := emptied(self.store.read(), self.clock.now()):
+            self.store.write(record)
 
     def report_loss(self, seen: ClusterObservation) -> str:
         """If all members are lost, notify the operator and return the reason; else empty."""

@@ -23,6 +23,8 @@ def guard() -> Guard:
     from quorumshift.guard.loop import Guard
 
     w = wiring()
+    if w.settings.raft_secret:
+        w.access.expect_rotation()
     return Guard(
         deployments=deployments(),
         dialect=w.dialect,

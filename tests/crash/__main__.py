@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import functools
+import itertools
 import multiprocessing
 import sys
 import time
@@ -35,8 +36,15 @@ from tests.crash.campaign import (
     tally_of_seeds,
 )
 from tests.crash.faults import Schedule, read, tell
+from tests.crash.rolling.attended import ATTENDED, ATTENDED_ENGINES
 from tests.crash.rolling.world import DECLARED_ENGINES, KINDS, ROLLING, ROLLING_ENGINES
 
+_SEVERAL = {
+    ECS: BY_ECS,
+    ROLLING: ROLLING_ENGINES,
+    "declared": DECLARED_ENGINES,
+    "attended": ATTENDED_ENGINES,
+}
 _AT_ONCE = 50
 _PARTS = 40
 _SINGLES: dict[str, Callable[[str], Iterator[Schedule]]] = {
@@ -58,7 +66,7 @@ def main() -> int:
     parser.add_argument("--size", type=int, help="tasks of the service")
     parser.add_argument(
         "--engine",
-        choices=(CODEDEPLOY, *BY_ECS, ROLLING, "declared", *ROLLING_ENGINES, *DECLARED_ENGINES),
+        choices=(CODEDEPLOY, *_SEVERAL, *itertools.chain(*_SEVERAL.values())),
         metavar="ENGINE",
         default=CODEDEPLOY,
         help="who deploys; the seeds of ecs try all that AWS does not document, and those of "
@@ -67,8 +75,7 @@ def main() -> int:
     given = parser.parse_args()
     if given.faults is not None:
         return _one(read(given.faults, KINDS), given.size or 3, given.engine)
-    several = {ECS: BY_ECS, ROLLING: ROLLING_ENGINES, "declared": DECLARED_ENGINES}
-    engines = several.get(given.engine, (given.engine,))
+    engines = _SEVERAL.get(given.engine, (given.engine,))
     if given.seed is not None:
         engine = engine_of(given.seed, engines)
         return _one(seeded(given.seed, engine), given.size or size_of(given.seed), engine)
@@ -89,7 +96,7 @@ def _all(schedules: int, first: int, jobs: int, engines: tuple[str, ...]) -> int
     known = plain(engine=engines[0])
     print(f"{len(known.calls)} calls, {known.lasted:.0f} s without a fault", flush=True)
     with multiprocessing.get_context("fork").Pool(jobs) as pool:
-        for name in _SINGLES:
+        for name in () if engines[0].endswith(ATTENDED) else _SINGLES:
             found = Tally()
             for part in pool.imap_unordered(
                 _part, [(name, engines[0], at, 8 * jobs) for at in range(8 * jobs)]

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from quorumshift_rehearsal import CODEDEPLOY
 from tests.crash.faults import APIS, EVENTS, USERS, Fault, Schedule, crowded, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
+from tests.crash.rolling.attended import ATTENDED, AttendedWorld, sick_day
 from tests.crash.rolling.world import ROLLING, RollingWorld, own_faults
 from tests.crash.world import SERVICE, Ran, World
 
@@ -78,6 +79,8 @@ class Plain:
 
 def world_of(engine: str) -> type[World]:
     """The kind of world in which this engine deploys."""
+    if engine.endswith(ATTENDED):
+        return AttendedWorld
     return RollingWorld if engine.startswith(ROLLING) else World
 
 
@@ -126,7 +129,7 @@ def struck() -> set[str]:
 
 def known_run(schedule: Schedule, size: int = 3, engine: str = CODEDEPLOY) -> Recording:
     """A run that begins as one with this schedule does."""
-    path = schedule[:-1]
+    path, engine = schedule[:-1], engine.removesuffix(ATTENDED)
     if engine == CODEDEPLOY and path in map(read, PATHS):
         return _made(path, size)
     if path and path[0].kind in (EVENTS, USERS):
@@ -192,6 +195,8 @@ def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
     """The schedule of a seed. In two of five, events arrive. In three of eleven, the faults
     strike close together while the votes move: faults at any time hardly ever meet there. In one of
     thirteen, they do so while blue's users drain."""
+    if engine.endswith(ATTENDED):
+        return sick_day(seed, seeded(seed, engine.removesuffix(ATTENDED)), size_of(seed))
     known = plain(engine=engine)
     if engine.startswith(ROLLING):
         first, last = _votes_move(size_of(seed), engine)
@@ -309,7 +314,7 @@ class Tally:
         ends = ", ".join(f"{end} {many:,}" for end, many in self.ends.most_common())
         alike = f" ({self.alike:,} went on alike)" if self.alike else ""
         reasons = Counter(why for _, why in self.forced)
-        forced = "".join(f"; {many:,} lost: {why}" for why, many in reasons.most_common())
+        forced = "".join(f"; {many:,} excused: {why}" for why, many in reasons.most_common())
         return f"{self.ends.total():,} runs{alike}: {ends}; {len(self.wrong)} wrong{forced}"
 
 

@@ -546,7 +546,7 @@ def test_an_outage_counts_against_no_nodes_time():
 
     down = {"n1": DOWN, "n2": DOWN}
     assert (memory(None, **down), memory(950.0, **down)) == ((1000.0, 900.0), (950.0, 900.0))
-    assert (memory(950.0), memory(None, MANAGED, **down)) == ((None, 1000.0), (None, 900.0))
+    assert (memory(970.0), memory(971.0)) == ((None, 1000.0), (None, 900.0))
 
 
 def test_a_pause_holds_the_next_node_and_not_the_end():

@@ -1,15 +1,11 @@
-"""The tags by which the operator overrules the guard, and the outage in which it advises that."""
+"""The tags by which the operator overrules the guard."""
 
 from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
-from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
-from quorumshift.guard.decisions.outage import Outage, outage, with_advice
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.decisions.unlocking import ENDED, TAG, WHO_TAG, Unlock, current
-from tests.guard.observations import DOWN, observation, says
 from tests.guard.situations import services
 
 BOTH = Unlock(900.0, 4600.0, {"s0": (), "s1": ("ab12cd34", "ef")}, "kim@host", "it hangs.")
@@ -93,60 +89,3 @@ def test_the_ended_tag_of_another_service_ends_nothing():
     first = replace(BOTH, tasks={"s0": ()})
     assert current(first, tagged({}, {TAG: ENDED}), 1000.0) == first
     assert current(None, tagged({TAG: ENDED}), 1000.0) is None
-
-
-WAITS = "good0 > new1 | good0 > new1 | good0"
-DECLARED = {"cluster": {"membership": Membership.DECLARED}}
-TWO = {"n1": DOWN, "n2": DOWN}
-
-
-def found(text=WAITS, **keys):
-    seen = observation(text, **keys)
-    return outage(seen.facts.observation, seen.tasks)
-
-
-def test_an_outage_is_when_no_majority_answers():
-    assert found(n1=DOWN) is found(n1=DOWN, n2=says(complaint="lags")) is None
-    assert found(**TWO) == Outage(("s1", "s2"), (), ("s1",), leaderless=False)
-    assert found(**TWO, n0=says(leader=None)).leaderless
-    assert found("good0 | > good0 | > good0") == Outage((), ("s1", "s2"), (), leaderless=True)
-    assert not found("good0 | good0 | > good0", n1=DOWN).leaderless
-    assert found(**TWO, cluster={"unsupported": ("It is odd.",)}) is None
-    assert outage(observation("good0:failed").facts.observation, []) is None
-
-
-def test_or_two_declared_nodes_are_not_ready():
-    five = " | ".join(["good0"] * 5)
-    assert found(five, **TWO) is found(five, n1=DOWN, **DECLARED) is None
-    down = found(five, n1=DOWN, n2=says(complaint="starts", leader=None), **DECLARED)
-    assert down == Outage(("s1", "s2"), (), (), leaderless=False)
-
-
-def test_what_is_unlocked_keeps_no_deployment_waiting():
-    seen = observation(WAITS, **TWO)
-    each = Unlock(0, 1, {"s1": ()}).marking(seen.tasks)
-    assert outage(seen.facts.observation, each).waiting == ()
-
-
-def test_it_says_what_is_down_with_ecss_own_reason():
-    events = [{"message": "(service s1) was unable to place a task."}, {"message": "It is steady."}]
-    listed = [replace(one, described={**one.described, "events": events}) for one in tagged({}, {})]
-    down = Outage(("s2",), ("s0", "s1"), (), leaderless=True)
-    assert down.text(listed) == (
-        "s2 does not report healthy, and ECS runs no task of s0 and s1. ECS says: (service s1) was "
-        "unable to place a task."
-    )
-    assert "says" not in down.text(tagged({}, {}))
-    assert found(**TWO).text() == "s1 and s2 do not report healthy."
-
-
-def test_the_advice_fits_it():
-    assert "run `quorumshift unlock s1`" in found(**TWO).advice
-    assert "why s1 and s2 cannot start" in found("good0 | > good0 | > good0").advice
-    assert "read the logs of s1 and s2" in found("good0 | good0 | good0", **TWO).advice
-    lost, other = Gap(QUORUM_LOST, "", "recover"), Gap("no-slots", "", "remove it")
-    assert (with_advice(lost, found(**TWO)).fix, with_advice(other, None)) == (
-        found(**TWO).advice,
-        other,
-    )
-    assert "recover" not in with_advice(lost, None).fix

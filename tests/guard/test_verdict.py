@@ -377,23 +377,6 @@ def test_a_freeze_may_be_why_it_has_passed(known, phase, error):
     assert verdict.find_fault(poll(waited=3600, phase=phase), seen, known, LIMITS).error == error
 
 
-@pytest.mark.parametrize(
-    ("memory", "phase", "waits"),
-    [
-        ({}, Phase.REPLACING, True),
-        ({"down_since": None}, Phase.REPLACING, False),
-        ({"checked": ("gone",)}, Phase.REPLACING, False),
-        ({}, Phase.ROLLING_BACK, False),
-    ],
-)
-def test_a_version_that_has_no_node_yet_is_not_blamed_for_an_outage(memory, phase, waits):
-    last = poll({"progress_at": 0.0, "down_since": 1.0, **memory}, phase=phase)
-    found = [fault(one, "good0 > new1") for one in (last, replace(last, waited=3600))]
-    expected = ["", "DeploymentHeld"] if waits else ["NodeNotReplaced"] * 2
-    assert [one.partition(":")[0] for one in found] == expected
-    assert fault(last).startswith("NodeNotReplaced")
-
-
 def test_what_is_paused_is_held_at_its_deadline():
     assert fault(poll(waited=3600, rule=Rule.PAUSED)).startswith("DeploymentHeld")
 

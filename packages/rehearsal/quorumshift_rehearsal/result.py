@@ -254,18 +254,22 @@ class Result:
     bake: Bake | None = None
 
 
-def losses(result: Result) -> tuple[str, ...]:
-    """What a cluster that keeps its quorum and its promises never loses. Pure."""
+def losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
+    """What a cluster that keeps its quorum and its promises never loses. ``in_outage``: the quorum
+    was lost on purpose, and only the data must outlast that. Pure."""
     hot, grpc, players = result.overwrites or Overwrites(), result.grpc, result.players
-    counts = {
+    counts: dict[str, float] = {
         "acknowledged writes lost": result.writes.lost,
         "stale reads": hot.stale_reads,
         "lost updates": hot.lost_updates,
         "players' commands lost": players.commands_lost if players else 0,
         "etcdctl's writes lost": grpc.lost if grpc else 0,
-        "events that etcdctl's watch missed": grpc.events_lost if grpc else 0,
-        "leases of etcdctl that expired": int(not grpc.lease_kept) if grpc else 0,
-        "seconds without a quorum": result.quorum.lost_seconds,
     }
+    if not in_outage or result.quorum.lost_at_end:
+        counts |= {
+            "events that etcdctl's watch missed": grpc.events_lost if grpc else 0,
+            "leases of etcdctl that expired": int(not grpc.lease_kept) if grpc else 0,
+            "seconds without a quorum": result.quorum.lost_seconds,
+        }
     found = [f"{what}: {count:,}" for what, count in counts.items() if count]
     return (*found, *hot.examples)

@@ -460,7 +460,7 @@ class Rehearsal:
     def _deploy(self) -> Result:
         way = self.options.way
         way = GUARDED if self.options.rolls and way is QUORUMSHIFT else way
-        if self.options.fault:
+        if self.options.fault and way.guarded:
             way = WAY_OF_FAULT.get(self.options.fault.action, way)
         deploying = way.begin(self.running)
         self.world.events.say("stage", str(way))
@@ -529,7 +529,10 @@ class Rehearsal:
             rate=self.options.rate,
             bake=self._bake,
         )
-        return result if self.options.loses_quorum else replace(result, losses=losses(result))
+        if self.options.loses_quorum:
+            return result
+        hangs = fault is not None and fault.action is Action.HANG_MAJORITY
+        return replace(result, losses=losses(result, in_outage=hangs))
 
     def _wait_until(
         self, holds: Callable[[], bool], what: str, seconds: float | None = None

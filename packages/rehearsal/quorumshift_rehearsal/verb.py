@@ -16,7 +16,7 @@ from quorumshift_rehearsal.command import arguments
 from quorumshift_rehearsal.command.arguments import add_scale_to, scale_of
 from quorumshift_rehearsal.command.endings import exit_code, explained
 from quorumshift_rehearsal.deploying.starts import Start
-from quorumshift_rehearsal.faults.table import table
+from quorumshift_rehearsal.faults.table import Action, table
 from quorumshift_rehearsal.rolling.shapes import OUTSIDE
 
 if TYPE_CHECKING:
@@ -77,8 +77,8 @@ def add_to(verb: Any) -> None:
         action="store_true",
         help="deploy first without quorumshift (green joins and votes by itself, CodeDeploy ends "
         "blue at once; a rolling deployment has no locks), then with it, and print both side by "
-        "side; also with --between retirement-of-all or draining; not together with --fault, "
-        "--start, --keep or --web",
+        "side; also with --between retirement-of-all or draining, and --fault hung-majority; not "
+        "with another fault, --start, --keep or --web",
     )
     add_debug(verb)
     verb.set_defaults(run=run, document=_document)
@@ -110,7 +110,8 @@ def run(options: argparse.Namespace) -> int:
     if options.build:
         what = "--baseline deploys an image both times; leave --build out"
         return say("rehearse", what, ExitCode.USAGE)
-    if options.fault or options.keep or options.web or options.start != Start.COMMAND:
+    other_fault = options.fault and options.fault.action is not Action.HANG_MAJORITY
+    if other_fault or options.keep or options.web or options.start != Start.COMMAND:
         what = (
             "--baseline compares two deployments in which nothing goes wrong and keeps neither; "
             "leave --fault, --start, --keep and --web out"

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+from dataclasses import replace
 from typing import Any, NoReturn
 from urllib.parse import urlsplit
 
@@ -30,10 +32,10 @@ class JsonSecret:
         self._key = key
         self.content = content
 
-    def read(self) -> dict[str, Any]:
-        """Read the secret's current value."""
+    def read(self, **version: str) -> dict[str, Any]:
+        """Read the secret's value, by default the current one."""
         try:
-            found = self._secretsmanager.get_secret_value(SecretId=self._name)
+            found = self._secretsmanager.get_secret_value(SecretId=self._name, **version)
         except ClientError as error:
             self.refuse(
                 f"cannot be read ({code(error)}: {message(error)})",
@@ -74,7 +76,12 @@ class NodeSecret:
 
     def __call__(self) -> NodeCredentials:
         """Read the credentials. Raises ``MissingResource``; the error never quotes it."""
-        return read_credentials(self._secret.read(), self._secret.refuse)
+        secret = self._secret
+        current = read_credentials(secret.read(), secret.refuse)
+        with contextlib.suppress(MissingResource):  # there is none, or it cannot be used
+            previous = read_credentials(secret.read(VersionStage="AWSPREVIOUS"), secret.refuse)
+            return replace(current, previous=previous)
+        return current
 
 
 class WebhookSecret:

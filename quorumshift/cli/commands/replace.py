@@ -32,7 +32,8 @@ def add_to(command: Any) -> None:
         "Replace a node that misbehaves. The service gets one more task; when that one votes, the "
         "node hands leadership over, gives up its vote, and is stopped. Then the service wants as "
         "many tasks as before. With a service for each node, that service is deployed again "
-        "instead, when the cluster can spare its node. Ctrl-C ends the command, not the "
+        "instead, when the cluster can spare its node. If a node of a guarded cluster hangs, its "
+        "task is stopped at once. Ctrl-C ends the command, not the "
         "replacement."
     )
     command.epilog = (
@@ -65,6 +66,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.cluster.observation import Replacement
     from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of, task_id
 
+    if service.node_by_node and (node := _hung(service, options)):
+        return _restart(service, node, options)
     if hold := service.views.hold():
         return say(COMMAND, f"nothing was changed: {hold.sentence}", ExitCode.REFUSED)
     if service.settings.services:
@@ -101,6 +104,55 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     except KeyboardInterrupt:
         text = f"the replacement goes on, and ends by itself; to follow it again: {again}"
         return say(COMMAND, text, ExitCode.INTERRUPTED)
+
+
+def _hung(service: Service, options: argparse.Namespace) -> Node | None:
+    """The named node, if it hangs and may stop at once. One reply may be lost, so it takes two
+    observations."""
+    from quorumshift.guard.decisions.advice import hung
+    from quorumshift.guard.views.fleet import as_the_guard_sees, observe_fleet
+
+    def look() -> Node | None:
+        state = observe_fleet(service)
+        if not any(node.task and not node.report for node in state.seen.nodes):
+            return None
+        nodes = hung(*as_the_guard_sees(service, state.seen, state.services))
+        return next((node for node in nodes if node.task == _task_of(state, options)), None)
+
+    if not (first := look()):
+        return None
+    time.sleep(PAUSE_SECONDS)
+    return first if (second := look()) and second.task == first.task else None
+
+
+def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
+    """Stop the task of a node that hangs. No lock prevents that, and ECS starts another."""
+    from quorumshift.adapters.aws.ecs.service import EcsServiceSize
+    from quorumshift.cli.service import Cluster
+    from quorumshift.domain.cluster.replacement import task_id
+
+    task = task_id(node.task)
+    tell(f"{options.node} does not answer. Its task {task} is stopped now, and ECS starts another.")
+    if not options.yes and not confirmed("stop it? [y/N] "):
+        return say(COMMAND, "nothing was changed, because you said no", ExitCode.REFUSED)
+    if not options.yes and not ((now := _hung(service, options)) and now.task == node.task):
+        return say(COMMAND, "nothing was changed: the cluster has changed", ExitCode.REFUSED)
+    cluster = Cluster(service)
+    before = cluster.look(None).cluster
+    EcsServiceSize(*service.context.ecs_service).stop(task, "quorumshift replace: it hangs")
+    document = {"task": task, "tasks": 1 if service.settings.services else before.desired}
+    then = "`quorumshift status` shows when the next one votes"
+    if not options.wait:
+        put(options.output, {**document, "ending": "running"}, lambda: f"It is stopping. {then}.")
+        return REPLACED
+    known, minutes = {one.task for one in before.nodes}, service.settings.node_minutes
+    deadline = time.time() + minutes * 60
+    while not any(one.report and one.task not in known for one in _look(cluster).cluster.voters):
+        if time.time() >= deadline:
+            return say(COMMAND, f"no successor after {minutes} minutes; {then}", ExitCode.BROKEN)
+        time.sleep(PAUSE_SECONDS)
+    put(options.output, {**document, "ending": "replaced"}, lambda: "Replaced. A new task answers.")
+    return REPLACED
 
 
 def _redeploy(service: Service, options: argparse.Namespace) -> int:

@@ -31,8 +31,8 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.text import and_list
 
 _NOT_OUR_VOTER = (
-    "{} votes and answers, but is no task of the service. Votes are only handed over among the "
-    "tasks of one service: make it a learner, or remove it from the Raft configuration."
+    "{} votes and answers, but is no task of the service. Unless you add its service to "
+    "cluster.services, make it a learner, or remove it from the Raft configuration."
 )
 _REPLICA_AS_TASK = (
     "{} is labelled as a read replica, but a task of the service has that address, and tasks get "

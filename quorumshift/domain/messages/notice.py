@@ -160,12 +160,12 @@ def unreconciled(service: str, reason: str) -> Notification:
     return compose(service, "the Raft cluster is not healthy", _about(), text, (PLAN, STATUS))
 
 
-def health_changed(service: str, text: str, *, well: bool) -> Notification:
-    """Report that the cluster tolerates more or fewer failures than by the last message."""
+def health_changed(service: str, text: str, advice: str = "", *, well: bool) -> Notification:
+    """Report that the cluster tolerates more or fewer failures than by the last message.
+    ``advice``: what to do, as a clause."""
     title = f"the Raft cluster is {'healthy again' if well else 'not healthy'}"
-    then = (
-        "" if well else " Read the log of the node that is down, and bring it back or replace it."
-    )
+    usual = " Read the log of the node that is down, and bring it back or replace it."
+    then = "" if well else f" Next: {advice}." if advice else usual
     return compose(service, title, _about(), text + then, (STATUS, PLAN))
 
 

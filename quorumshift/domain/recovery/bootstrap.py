@@ -7,8 +7,9 @@ conditional on the version before it, so concurrent functions agree::
     (no record) ──> WAITING ──> NAMED ──> RUNNING
                        └───────────────────^        a cluster, or a member's data, was there already
 
-Only ``quorumshift recover`` names nodes again. Even a cluster that no function has seen may have
-taken writes, so the loss of the named nodes is never repaired without the operator.
+Only ``quorumshift recover``, or a cluster that may scale to zero, names nodes again. Even a cluster
+that no function has seen may have taken writes, so the loss of the named nodes is never repaired
+without the operator.
 
 A node is named by its address and by an id that its process made up. So a task that gets a used
 address is not a bootstrap node.
@@ -29,6 +30,8 @@ from quorumshift.domain.text import and_list
 OVERDUE_SECONDS = 540.0
 """Seconds until a stalled bootstrap is reported. Tasks start within minutes, and the periodic
 reconciler's second run comes just after this time."""
+_EMPTIED = "scaled-to-zero"
+"""In place of the token, until the service wants tasks again."""
 _NOT_YET = "The Raft cluster is not bootstrapped yet."
 
 
@@ -116,6 +119,13 @@ def decide(
         "by itself: the tasks wait for `quorumshift recover`."
     )
     return BootstrapStep(reason, send_to=_addressees(record, tasks), alert="all members are lost")
+
+
+def emptied(record: BootstrapRecord | None, now: float) -> BootstrapRecord | None:
+    """The record by which the next tasks start a new cluster; ``None``: this one does that."""
+    if record is None or record.state is BootstrapState.WAITING:
+        return None
+    return BootstrapRecord(record.version + 1, BootstrapState.WAITING, now, _EMPTIED)
 
 
 def plan_bootstrap(
@@ -215,7 +225,7 @@ def _before_naming(
     why = _obstacle(seen, tasks)
     if not why:
         return BootstrapStep(write=name_nodes(version, seen, tasks))
-    if record is None:
+    if record is None or (record.cluster == _EMPTIED and seen.desired):  # the wait begins now
         return BootstrapStep(write=BootstrapRecord(version, BootstrapState.WAITING, seen.at))
     return BootstrapStep(
         f"{_NOT_YET} {why}",

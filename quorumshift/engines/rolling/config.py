@@ -134,6 +134,7 @@ KEYS = OwnKeys(
         "cluster.other_containers": "only it deploys one service for each node",
         "adopt.other_roles": "only it deploys one service for each node",
         "cluster.membership": "blue/green always changes the members",
+        "cluster.may_scale_to_zero": "only it releases the locks of a cluster without tasks",
         "deployment.node_minutes": "only it replaces one node at a time",
         "deployment.node_bake_seconds": "only it replaces one node at a time",
         "deployment.roll_back_others": "only it follows other people's deployments",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Node
@@ -17,10 +18,12 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
     answers_that_count,
 )
-from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import baking, copies, drains, life, verdict
+from quorumshift.guard.decisions.advice import is_down, outage_of
 from quorumshift.guard.decisions.events import Completed, Observed
 from quorumshift.guard.decisions.memory import (
     MOST_ITEMS,
@@ -29,14 +32,15 @@ from quorumshift.guard.decisions.memory import (
     Observation,
     Poll,
 )
-from quorumshift.guard.decisions.nodes import Move, health_text, next_move
-from quorumshift.guard.decisions.outage import outage
+from quorumshift.guard.decisions.nodes import Move, next_move
+from quorumshift.guard.decisions.outage import LASTING_SECONDS, rescue
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
-from quorumshift.guard.decisions.services import unsettled
+from quorumshift.guard.decisions.services import ServiceTasks, unsettled
 from quorumshift.guard.decisions.state import State
 
 _SHOWS_SECONDS = 5.0
 """How long ECS usually needs to show a change."""
+_NEED_A_QUORUM = (Rule.STABILISING, Rule.CHECKS, Rule.BAKING)
 _PHASES = {Rule.APPROVAL: Phase.WAITING_FOR_APPROVAL, Rule.FREEZE: Phase.FROZEN}
 _ENDS = {
     Status.SUCCEEDED: Phase.DEPLOYED,
@@ -98,7 +102,7 @@ class _Decider:
             waited=int(seen.at - last.memory.began),
             cluster=seen.facts.observation,
             verdict=seen.facts.verdict,
-            health=health_text(seen.facts, seen.tasks),
+            health=seen.health,
             healthy=tuple(str(node.task) for node in seen.facts.health.healthy),
             unseen="",
             meaning=WAIT,
@@ -130,7 +134,8 @@ class _Decider:
         if self._finds_stragglers(record):
             self._remember(rolled_back_at=self.now, progress_at=self.now)
             return Decision(self.poll, self.state, Move(move.reason), rolls_back=True)
-        if gate is None and move.whole and self._is_complete(record):
+        is_done = move.whole or (move.at_rest and self._only_others_are_down(record))
+        if gate is None and is_done and self._is_complete(record):
             if waits := self._last_comparison():
                 self.poll = replace(self.poll, waits_for=waits.reason, rule=waits.rule)
                 return Decision(self.poll, self.state, waits)
@@ -198,10 +203,14 @@ class _Decider:
 
     def _judge(self, record: Record) -> None:
         seen, since = self.seen, self.poll.memory.down_since
-        is_down = not self.limits.managed and outage(seen.facts.observation, seen.tasks)
-        self._remember(down_since=(since or self.now) if is_down else None)
-        if since is not None and not is_down:  # the outage counts against no node's time
-            self._remember(progress_at=self.now)
+        memory = verdict.remember_loading(self.poll.memory, seen)
+        memory = verdict.remember_outage(memory, seen, record, outage_of(seen, self.limits))
+        self.poll, down = replace(self.poll, memory=memory), is_down(seen, self.limits)
+        self._remember(down_since=(since or self.now) if down else None)
+        if since is not None and not down and self.now - since >= LASTING_SECONDS:
+            self._remember(progress_at=self.now)  # the outage counts against no node's time
+        if memory.inherited is None:
+            self._remember(inherited=tuple(sorted(t for one in seen.tasks for t in one.tasks)))
         if seen.unlock:  # what the operator does to the nodes says nothing about the version
             self._remember(progress_at=self.now, troubles={}, elections=())
         elif not self.poll.is_rollback:
@@ -238,10 +247,13 @@ class _Decider:
             return gate
         gate = self._baking(record) or (self._distrusting() if record.restores else None)
         if gate is None and memory.left:
-            gate = self._pausing(record) or self._approval(record) or self._freeze(record)
+            gate = self._gate_of_people(record)
         if gate:  # these count against no node's time
             self._remember(progress_at=self.now)
         return gate
+
+    def _gate_of_people(self, record: Record) -> Gate | None:
+        return self._pausing(record) or self._approval(record) or self._freeze(record)
 
     def _stabilising(self) -> Gate | None:
         steady = self.now - self.poll.memory.steady_since
@@ -321,6 +333,8 @@ class _Decider:
             move = move if self._skips(held) else held
         if poll.deployment.id and not (poll.memory.fault or move.shared):
             move = drains.with_requests(move, seen.facts, each, poll.steps, self.limits.requests)
+        if record and not move.step and (step := self._rescue(record, each, gate)):
+            move = Move(step.reason, step, due=move.due)
         rule = move.rule or next((one.rule for one in move.due), None)
         if gate and (gate.undoes or move.whole):
             rule = gate.rule
@@ -330,6 +344,24 @@ class _Decider:
             deployment = replace(record.deployment(), stages=self._stages(record))
             self.poll = replace(self.poll, deployment=deployment, phase=self._phase(rule))
         return move
+
+    def _rescue(
+        self, record: Record, each: Sequence[ServiceTasks], gate: Gate | None
+    ) -> Step | None:
+        """A release without a quorum. A gate that waits for a healthy cluster would never open."""
+        seen, poll, since = self.seen, self.poll, self.poll.memory.down_since
+        lasts = poll.deployment.id and since is not None and self.now - since >= LASTING_SECONDS
+        if self.limits.managed or not lasts or (gate and gate.rule not in _NEED_A_QUORUM):
+            return None
+        last = poll.steps[-1] if poll.steps else None
+        if last and last.kind is StepKind.RELEASE and self.now - last.at < LASTING_SECONDS:
+            return None  # ECS may not show it yet
+        if poll.is_rollback:
+            return rescue(seen.facts.observation, seen.services, each, ())
+        if not poll.memory.blameless or self._gate_of_people(record):
+            return None
+        new = verdict.new_nodes(seen, record, poll.memory)
+        return rescue(seen.facts.observation, seen.services, each, new)
 
     def _skips(self, waits: Move) -> bool:
         """Whether the operator lets it pass the result of a comparison. It is still made."""
@@ -386,6 +418,22 @@ class _Decider:
         since = max(poll.memory.began, poll.memory.rolled_back_at, *(s.primary.at for s in late))
         twins = not limits.managed and any(one.runs_twice for one in late)
         return self.now - since >= (_SHOWS_SECONDS if twins else LAG_SECONDS / 2)
+
+    def _only_others_are_down(self, record: Record) -> bool:
+        """Whether the cluster serves, and each node that is down has a task from before, which this
+        deployment does not replace. Neither waiting nor a rollback would mend that."""
+        seen, memory, facts = self.seen, self.poll.memory, self.seen.facts
+        cluster, healthy = facts.observation, facts.health.healthy
+        new = () if self.poll.is_rollback else verdict.new_nodes(seen, record, memory)
+        down = [node for node in cluster.nodes if node.task and node not in healthy]
+        others = (n.task in (memory.inherited or ()) and is_ours(n, self.now) for n in down)
+        staffed = all(len(one.tasks) == one.desired for one in seen.tasks)
+        serves = facts.known and not (
+            cluster.unsupported or cluster.incomplete or memory.down_since
+        )
+        lasts = self.now - memory.steady_since >= LAG_SECONDS
+        blamed = any(node in new or node.report for node in down)
+        return bool(down) and serves and staffed and lasts and all(others) and not blamed
 
     def _is_complete(self, record: Record) -> bool:
         """Whether ECS has ended the deployment too. Until its last old task has stopped, it would

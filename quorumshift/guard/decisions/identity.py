@@ -1,6 +1,8 @@
 """Tells the guarded cluster from a second or an emptied one that answers in its place.
 
 Such a cluster looks healthy. Taking it for ours would release the tasks that have the data.
+
+It also tells a member that has lost its task from one that runs in a service which we do not know.
 """
 
 from __future__ import annotations
@@ -8,10 +10,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole, Report
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole, Report
 from quorumshift.domain.handover.facts import Facts
-from quorumshift.guard.decisions.services import ServiceTasks, why_twins
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.services import Services, ServiceTasks, why_twins
 
+GROWN = (
+    "if the cluster has grown, add the new services to cluster.services, raise "
+    "service.desired_count, and run `quorumshift install`. If a member is gone for good, remove it "
+    "with your server's own tool"
+)
 _WHAT_NEXT = (
     "Stop no locked task: it may have the data. If you have restored or rebuilt the cluster on "
     "purpose, run `quorumshift resume --accept-cluster`."
@@ -48,6 +56,33 @@ def recognised(facts: Facts, known: Identity, static: Sequence[ServiceTasks]) ->
     seen, twins = facts.observation, why_twins(static)
     why = f"{twins}." if twins else _why_another(facts, known) or _why_no_vote(facts, static)
     return replace(seen, unsupported=(why, *seen.unsupported)) if why else seen
+
+
+def outsiders(
+    seen: ClusterObservation, known: Identity, services: Services, *, managed: bool
+) -> tuple[str, ...]:
+    """Return the addresses of the voters that belong to none of the services, if each node has its
+    own. One that does not answer may still be alive: its security group need not admit us."""
+    if len(services) == 1 or seen.membership_unknown or seen.declared:
+        return ()
+    others = [node for node in seen.voters if not (node.task or node.stopping)]
+    if not managed:
+        return tuple(node.address for node in others if len(seen.voters) > len(services))
+    ran = {task.address for one in services for task in one.tasks if task.started}
+
+    def was_ours(node: Node) -> bool:
+        """On EC2 a task that has stopped may have no address."""
+        return node.raft_id in known.members or bool({node.address.split()[0], ""} & ran)
+
+    return tuple(node.address for node in others if node.report or not was_ours(node))
+
+
+def sparing(seen: ClusterObservation, outside: Sequence[str]) -> ClusterObservation:
+    """Return the observation by which no member changes while some voters are ``outside``."""
+    if not outside:
+        return seen
+    why = f"No guarded service runs the voter {and_list(outside)}. Next: {GROWN}."
+    return replace(seen, unknown=(why, *seen.unknown))
 
 
 def _why_no_vote(facts: Facts, static: Sequence[ServiceTasks]) -> str:

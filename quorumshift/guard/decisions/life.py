@@ -21,7 +21,7 @@ from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.request.request import PREVIOUS, REPLACE
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions import watch
+from quorumshift.guard.decisions import repeats, watch
 from quorumshift.guard.decisions.events import (
     AtRest,
     Completed,
@@ -97,8 +97,14 @@ def advance(state: State, event: Event, at: Situation) -> Outcome:
     if isinstance(event, Unwatched):
         return Outcome(state if state.has_failed_late else replace(state, watch=None))
     if record and record.id == event.deployment:
-        return _of_deployment(state, record, event, at)
+        return _counting(_of_deployment(state, record, event, at))
     return Outcome(state)
+
+
+def _counting(outcome: Outcome) -> Outcome:
+    state = outcome.state
+    rejected = repeats.counted(state.rejected, state.record) if state.record else state.rejected
+    return replace(outcome, state=replace(state, rejected=rejected))
 
 
 def _of_deployment(state: State, record: Record, event: OfDeployment, at: Situation) -> Outcome:
@@ -165,8 +171,20 @@ def _requested(state: State, event: Requested, at: Situation) -> Outcome:
         record = replace(record, excused=(*event.firing, *record.excused))
     elif request.follow and not unfinished:
         record = replace(record, excused=_firing_before(state, event, at))
+    if request.follow and not event.automatic:  # the operator wants it, however often it has failed
+        state = replace(state, rejected=None)
+    record = replace(record, repeats=_repeats(state, record, at))
     pins = state.pins if request.follow else {}
     return Outcome(replace(state, record=_noting_versions(record, at), pins=pins))
+
+
+def _repeats(state: State, record: Record, at: Situation) -> int:
+    rejected = state.rejected
+    if not rejected or rejected.tries < repeats.MOST_TRIES or not record.bakes:
+        return 0
+    targets = (one for one in at.services if one.name in record.targets)
+    new = {s.name: s.version.by_names if state.asks_for_tag(s) else s.version for s in targets}
+    return rejected.tries if rejected.covers(new) else 0
 
 
 def _why_refused(last: Record | None, event: Requested, at: Situation) -> str:

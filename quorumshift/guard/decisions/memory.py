@@ -28,6 +28,7 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import DueNode, Phase, Rule
 from quorumshift.guard.decisions.cache import Cache
 from quorumshift.guard.decisions.copies import Compared
+from quorumshift.guard.decisions.nodes import health_text
 from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import ServiceState, ServiceTasks, Target
 from quorumshift.guard.decisions.state import State
@@ -55,6 +56,8 @@ class Limits:
     requests: frozenset[StepKind] = frozenset()
     """See ``drains``."""
     one_way: OneWay | None = None
+    recovers: bool = False
+    """Whether ``recover`` can restart a voter as a cluster of its own."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,11 +78,23 @@ class Observation:
     checks: tuple[HookResult, ...] = ()
     frozen: str = ""
     """Why nothing new is deployed now."""
+    outsiders: tuple[str, ...] = ()
+    """The addresses of the voters that belong to no guarded service."""
 
     @property
     def record(self) -> Record | None:
         """That of ``state``."""
         return self.state.record
+
+    @property
+    def held(self) -> Record | None:
+        """The record, if it is held with two versions running."""
+        return self.record if self.record and self.record.holds_mixed(self.services) else None
+
+    @property
+    def health(self) -> str:
+        """How many voters are healthy, and which are down, as sentences."""
+        return health_text(self.facts, self.tasks)
 
     @property
     def unlock(self) -> Unlock | None:
@@ -124,6 +139,14 @@ class Trouble:
 
 
 @dataclass(frozen=True, slots=True)
+class Loading:
+    """The new node at ``address`` was still on its way ``at`` this time."""
+
+    address: str
+    at: float
+
+
+@dataclass(frozen=True, slots=True)
 class Memory:
     """What earlier observations have shown."""
 
@@ -158,7 +181,14 @@ class Memory:
     missed: tuple[str, ...] = ()
     """The new voters that were not healthy in the last observation."""
     down_since: float | None = None
-    """Since when too many static nodes are down; see ``outage``."""
+    """Since when so many nodes are down that the rules release none."""
+    blameless: bool = False
+    """That is an outage of static nodes, and the new version has not caused it."""
+    inherited: tuple[str, ...] | None = None
+    """The tasks that ran at the first poll."""
+    applied: Mapping[str, int] = field(default_factory=dict)
+    """Task → how far its log was applied, while a new node catches up."""
+    loading: Loading | None = None
     leader: str = ""
     """The leader's task."""
     term: int = 0

@@ -1,18 +1,23 @@
-"""Says what the operator can do while static nodes are down, and the rules release none of them.
+"""Finds an outage of static nodes, and the node that may be released for a fix without a quorum.
 
 That we do not reach a node is no proof that it is broken: it may serve behind a fault of our
-network. So the guard keeps its lock, and names the command that releases it.
+network. So the guard releases it only on the word of a node or of ECS. Otherwise it keeps the lock,
+and ``advice`` names the command that releases it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 
-from quorumshift.domain.cluster.observation import ClusterObservation, quorum
-from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, quorum
+from quorumshift.domain.handover.locks import is_ours, is_pinned, lock_step
+from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.services import Services, ServiceTasks
+
+LASTING_SECONDS = 30.0
+"""An election, or the restart of a server, is over sooner."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,58 +29,86 @@ class Outage:
     gone: tuple[str, ...]
     """They have no task."""
     waiting: tuple[str, ...]
-    """Those of ``mute`` whose lock keeps a deployment waiting."""
+    """Those of ``mute`` whose lock keeps a deployment waiting that is not known as bad."""
     leaderless: bool
-    """The quorum is known to be lost: a node says so, or too few tasks are left."""
+    """The quorum is known to be lost: the nodes say so, or too few tasks are left."""
+    of_old_nodes: bool = False
+    """The outdated nodes that fail are too many by themselves."""
 
     def text(self, services: Services = ()) -> str:
         """What is down, as sentences. ``services``: for the last thing that ECS has said."""
         events = {one.name: one.described.get("events") or () for one in services}
         said = [str(one["message"]) for name in self.gone for one in events.get(name, ())[:1]]
-        parts = [f"{and_list(self.mute)} {_do(self.mute)} not report healthy"] if self.mute else []
+        parts = [f"{and_list(self.mute)} {do(self.mute)} not report healthy"] if self.mute else []
         parts += [f"ECS runs no task of {and_list(self.gone)}"] if self.gone else []
         return " ".join((f"{', and '.join(parts)}.", *(f"ECS says: {one}" for one in said[:1])))
 
-    @property
-    def advice(self) -> str:
-        """What to do, as a clause."""
-        if self.waiting:
-            return (
-                f"if the deployment that waits is the fix, run `quorumshift unlock "
-                f"{' '.join(self.waiting)}`; it shows what may be lost, and asks"
-            )
-        if self.gone:
-            return f"stop no task, and read in ECS's events why {and_list(self.gone)} cannot start"
-        return (
-            f"read the logs of {and_list(self.mute)}. Deploy a fix in your usual way, and "
-            "`quorumshift status` says how to let it in"
-        )
-
 
 def outage(seen: ClusterObservation, services: Sequence[ServiceTasks]) -> Outage | None:
-    """Return the outage of a static cluster; ``None``: a majority answers. Nobody knows the quorum
-    of declared nodes, but the rules release none while two are down."""
+    """Return the outage of a static cluster; ``None``: a majority answers, and somebody leads.
+    Nobody knows the quorum of declared nodes, but the rules release none while two are down."""
     up = {n.task for n in seen.nodes if n.report and not (seen.declared and n.report.complaint)}
     down = [one for one in services if not one.tasks & up]
     needed = len(services) - 1 if seen.declared else quorum(len(services))
-    if len(services) - len(down) >= needed or not down or seen.unsupported:
+    tolerated, says_so = len(services) - needed, says_leaderless(seen)
+    if not (len(down) > max(0, tolerated) or says_so) or seen.unsupported:
         return None
-    says_so = any(node.report and not node.report.leader for node in seen.nodes)
+    of_old_nodes = sum(bool(one.outdated) for one in down) > tolerated
+    down = down or list(services)
     too_few = sum(bool(one.tasks) for one in services) < needed
     return Outage(
         mute=tuple(one.name for one in down if one.tasks),
         gone=tuple(one.name for one in down if not one.tasks),
-        waiting=tuple(one.name for one in down if one.outdated - one.unlocked),
-        leaderless=not seen.declared and (says_so or too_few),
+        waiting=tuple(one.name for one in down if one.may_retire and one.outdated - one.unlocked),
+        leaderless=says_so or (too_few and not seen.declared),
+        of_old_nodes=of_old_nodes,
     )
 
 
-def with_advice(gap: Gap, found: Outage | None) -> Gap:
-    """Return a static cluster's gap with advice that fits it: ``recover`` would refuse."""
-    if gap.code != QUORUM_LOST:
-        return gap
-    return replace(gap, fix=found.advice if found else "stop no task, and read the nodes' logs")
+def says_leaderless(seen: ClusterObservation) -> bool:
+    """Whether some nodes answer, and none of them knows a leader."""
+    reports = [node.report for node in seen.nodes if node.report]
+    return bool(reports) and not (seen.declared or any(one.leader for one in reports))
 
 
-def _do(names: Sequence[str]) -> str:
+def known_broken(seen: ClusterObservation, services: Services) -> list[Node]:
+    """Return the nodes that may stop during an outage: their data outlive their tasks, and ECS or
+    the nodes say that they are broken. One that answers counts only if all do."""
+    tasks = {task.arn: task for one in services for task in one.tasks}
+    nodes = [node for node in seen.nodes if node.task in tasks]
+    mute = [node for node in nodes if not node.report]
+    named = (mute or nodes) if says_leaderless(seen) else []
+
+    def is_broken(node: Node) -> bool:
+        task = tasks[str(node.task)]
+        return task.version.keeps_data and (node in named or (task.started and not task.healthy))
+
+    return [node for node in nodes if is_broken(node)]
+
+
+def rescue(
+    seen: ClusterObservation,
+    services: Services,
+    each: Sequence[ServiceTasks],
+    new: Collection[Node],
+) -> Step | None:
+    """Return the release that lets a deployment in during an outage. ``new``: the nodes that have
+    an unproven version. The successor of the last one must answer first. And if a majority of new
+    nodes has not ended the outage, the version is no fix."""
+    nodes = [node for node in seen.nodes if node.task]
+    free = (node for node in nodes if not (is_ours(node, seen.at) or is_pinned(node, seen.at)))
+    starting = any(free) or not all(one.tasks for one in each)
+    if starting or not all(node.report for node in new) or len(new) >= quorum(len(each)):
+        return None
+    lasting = {one.name for one in services if one.version.keeps_data}
+    due = {task for one in each if one.may_retire and one.name in lasting for task in one.outdated}
+    for node in known_broken(seen, services):
+        if node.task in due and not is_pinned(node, seen.at):
+            why = "The cluster is down, this node is broken, and its data outlive its task."
+            return lock_step(StepKind.RELEASE, [node], why)
+    return None
+
+
+def do(names: Sequence[str]) -> str:
+    """The verb that agrees with these names."""
     return "does" if len(names) == 1 else "do"

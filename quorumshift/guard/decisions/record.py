@@ -100,6 +100,8 @@ class Record:
     """Who has paused it, and why."""
     skips: tuple[Rule, ...] = ()
     """The rules that the operator lets it pass."""
+    repeats: int = 0
+    """How often its version was rolled back before, if that keeps it from every node."""
 
     @property
     def is_open(self) -> bool:
@@ -134,7 +136,16 @@ class Record:
     def ways_out(self, *, twins: bool = False) -> str:
         """Return how its hold ends. ``twins``: nodes run twice."""
         one_way = bool(self.converted)
+        if self.restores and not (twins or self.frozen or one_way or self.image_gone):
+            return "deploy a good version in your usual way, or run `quorumshift resume` to go on"
         return ways_out(self.frozen, twins=twins, one_way=one_way, gone=self.image_gone)
+
+    def way_out(self, *, twins: bool = False) -> str:
+        """Return the command of :meth:`ways_out` that gives no node to a bad version; empty: the
+        hold ends by itself, or needs a fix."""
+        if self.converted or self.image_gone or (self.frozen and not twins):
+            return ""
+        return "quorumshift resume" if self.restores and not twins else "quorumshift stop"
 
     # Versions
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from quorumshift.guard.decisions import unlocking
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
+from quorumshift.guard.decisions.repeats import Rejected
 from quorumshift.guard.decisions.services import Services, ServiceState, Target, unsettled
 from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.versions import Version, Versions, differ
@@ -49,6 +50,7 @@ class State:
     watch: Watch | None = None
     unlock: Unlock | None = None
     """The operator's last one, which may have ended."""
+    rejected: Rejected | None = None
     migration: Migration | None = None
     serial: int = 0
     """How often it was written."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from quorumshift.domain.cluster.health import complaint
 from quorumshift.domain.cluster.observation import Node, RaftRole
 from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
@@ -20,8 +21,10 @@ from quorumshift.domain.handover.locks import is_ours
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import comma_list
+from quorumshift.guard.decisions.advice import outage_of
 from quorumshift.guard.decisions.copies import current
-from quorumshift.guard.decisions.memory import Limits, Memory, Observation, Poll, Trouble
+from quorumshift.guard.decisions.memory import Limits, Loading, Memory, Observation, Poll, Trouble
+from quorumshift.guard.decisions.outage import Outage
 from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import why_twins
 
@@ -37,6 +40,8 @@ _TRANSFER_SECONDS = 10.0
 """For so long a transfer of leadership explains a new term."""
 _LONGEST_GAP = 10.0
 """The most seconds that one observation stands for."""
+_LOADING_SECONDS = 120.0
+"""For so long a node's last progress counts. To apply one snapshot may take a while."""
 _READ_LOG = "Read the task's log with `quorumshift report`, fix the image, and deploy it again."
 
 
@@ -86,12 +91,43 @@ def _sole_copies(memory: Memory, facts: Facts) -> dict[str, tuple[str, ...]]:
     }
 
 
+def remember_loading(memory: Memory, seen: Observation) -> Memory:
+    """Add whether a new node is on its way: its log grows while it lags, or ECS lets it run while
+    its health check has not passed yet. One that only keeps silent cannot be told from a hang."""
+    facts, leader = seen.facts, seen.facts.health.leader
+    started = {task.arn for one in seen.services for task in one.current if task.started}
+    new = [n for n in facts.observation.nodes if n.task in started - memory.voted.keys()]
+    applied = {
+        str(node.task): node.report.applied_index
+        for node in new
+        if node.report and leader and not facts.observation.declared
+        if complaint(node, leader, facts.observation.voters, facts.policy)
+    }
+    grown = {task for task, index in applied.items() if index > memory.applied.get(task, index)}
+    found = (Loading(n.address, seen.at) for n in new if n.task in grown or not n.ready)
+    return replace(memory, applied=applied, loading=next(found, memory.loading))
+
+
+def remember_outage(
+    memory: Memory, seen: Observation, record: Record, found: Outage | None
+) -> Memory:
+    """Add whether an outage of static nodes is none of the version's doing: it began before the
+    version had a member, or is that of the old nodes. Call it before ``down_since`` is set."""
+    untouched = _has_no_member(new_nodes(seen, record, memory), memory) and not memory.checked
+    began_before = memory.blameless or (memory.down_since is None and untouched)
+    if not (found and (began_before or found.of_old_nodes)):
+        return replace(memory, blameless=False)
+    bake = memory.bake if memory.bake and memory.bake.done else None
+    return replace(memory, blameless=True, bake=bake, elections=())
+
+
 def remember_version(memory: Memory, seen: Observation, record: Record, gap: float) -> Memory:
     """Add how the new nodes are. ``gap``: seconds since the observation before."""
     facts, now, new = seen.facts, seen.at, new_nodes(seen, record, memory)
     troubles = {t: one for t, one in memory.troubles.items() if now - one.at < _FORGOTTEN_SECONDS}
     # If no node answers, the fault may be that of our network.
     asked = new if any(one.report for one in facts.observation.nodes) else ()
+    asked = tuple(node for node in asked if not (memory.blameless and node.report))
     unwell = (str(node.task) for node in asked if node not in facts.health.healthy)
     missed = tuple(task for task in unwell if task in memory.voted)
     for task in {*missed} & {*memory.missed}:  # one alone may be a reply that only we have missed
@@ -144,6 +180,8 @@ def _bad(
         )
     if record.unfit:
         yield fault("DeploymentRefused", record.unfit)
+    if record.repeats:
+        yield fault(HELD, f"its version was rolled back {record.repeats} times, so it gets no node")
     if limits.managed:
         yield from _data_lost(memory, facts)
     if found := first_fault(poll):
@@ -230,8 +268,8 @@ def _late(
     poll: Poll, seen: Observation, record: Record, limits: Limits
 ) -> DeploymentAssessment | None:
     waits_for = poll.waits_for.rstrip(". ")
-    is_late = seen.at - poll.memory.progress_at >= limits.node_seconds
-    if is_late and not _awaits_unlock(poll, seen, record):
+    excused = _awaits_unlock(poll, seen, record, limits) or is_loading(poll.memory, seen.at)
+    if is_late(poll.memory, seen.at, limits) and not excused:
         facts = seen.facts
         blind = not any(node.report for node in facts.observation.nodes)
         if blind and limits.managed and facts.capabilities.automatic_promotion:
@@ -245,11 +283,23 @@ def _late(
     return None
 
 
-def _awaits_unlock(poll: Poll, seen: Observation, record: Record) -> bool:
-    """Whether the cluster is down before the version has a member. Then it may be the fix."""
-    memory = poll.memory
-    untouched = _has_no_member(new_nodes(seen, record, memory), memory) and not memory.checked
-    return memory.down_since is not None and untouched and not poll.is_rollback
+def is_late(memory: Memory, now: float, limits: Limits) -> bool:
+    """Whether a node has taken longer than it may."""
+    return now - memory.progress_at >= limits.node_seconds
+
+
+def is_loading(memory: Memory, now: float) -> bool:
+    """Whether a new node has lately been on its way. Stopped, it would only load again."""
+    return memory.loading is not None and now - memory.loading.at < _LOADING_SECONDS
+
+
+def _awaits_unlock(poll: Poll, seen: Observation, record: Record, limits: Limits) -> bool:
+    """Whether our locks keep a version from nodes that are down, and nothing speaks against it."""
+    found = outage_of(seen, limits)
+    if not (found and found.waiting and poll.memory.blameless) or poll.is_rollback:
+        return False
+    blind = not any(node.report for node in seen.facts.observation.nodes)
+    return blind or all(node.report for node in new_nodes(seen, record, poll.memory))
 
 
 def _past_deadline(
@@ -261,7 +311,8 @@ def _past_deadline(
         return None
     waits_for = poll.waits_for.rstrip(". ")
     cause = f"the deployment was still running after {poll.deadline // 60} minutes: {waits_for}"
-    if seen.unlock or poll.rule is Rule.PAUSED or _awaits_unlock(poll, seen, record):
+    waits = _awaits_unlock(poll, seen, record, limits) or is_loading(poll.memory, seen.at)
+    if seen.unlock or poll.rule is Rule.PAUSED or waits:
         return fault(HELD, cause)
     error = FROZEN if is_frozen(seen, record) and not poll.is_rollback else "DeadlinePassed"
     return fault(error, cause, "If it only needs more time, raise deadline_minutes.")

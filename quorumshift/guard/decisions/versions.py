@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 _NUMBERED = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
@@ -66,6 +66,12 @@ class Version:
         """The deployed container's digest, if the revision names a tag."""
         main = self.images[0] if self.images else None
         return main.digest if main and not (main.pinned or "@" in main.name) else ""
+
+    @property
+    def by_names(self) -> Version:
+        """The version that its revision would run with the team's tags, wherever they point."""
+        images = (replace(one, digest="") if one.pinned else one for one in self.images)
+        return replace(self, images=tuple(images))
 
     def differs(self, other: Version) -> bool:
         """Whether it is known to be another version."""

@@ -20,10 +20,17 @@ from quorumshift.domain.errors import InvalidRequest, MissingResource, Observati
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.decisions.outage import outage, with_advice
+from quorumshift.guard.decisions.advice import next_step, with_advice
+from quorumshift.guard.decisions.gaps import gaps_of_growth
 from quorumshift.guard.views import plan
 from quorumshift.guard.views.execution import MARK
-from quorumshift.guard.views.fleet import observe_fleet, predict, reader_of, with_services
+from quorumshift.guard.views.fleet import (
+    as_the_guard_sees,
+    observe_fleet,
+    predict,
+    reader_of,
+    with_services,
+)
 from quorumshift.report.nodes import NodeRow, count_line, node_rows
 from quorumshift.report.pages import preview_page
 from quorumshift.report.plan import as_json
@@ -63,15 +70,15 @@ class GuardViews(Views):
         return rows, count_line(seen, all_serve=True)
 
     def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
-        if self.service.settings.manages_members:
-            return super().health(seen, gaps)
-        each, unlock = self._reader.services(), self._unlock
-        found = outage(seen, unlock.marking(each) if unlock else each)
-        gaps = [with_advice(gap, found) for gap in gaps]
-        lost = next((gap.fix for gap in gaps if gap.code == QUORUM_LOST), "")
-        advice = found.advice if found else lost
-        is_next = advice and (not unlock or (found and found.waiting))
-        return super().health(seen, gaps) | ({"next": advice} if is_next else {})
+        known, limits = as_the_guard_sees(self.service, seen, self._reader.services())
+        advice = next_step(known, limits)
+        gaps = [*gaps_of_growth(known), *(with_advice(gap, advice) for gap in gaps)]
+        found = super().health(seen, gaps)
+        if not advice and known.held and (hold := self.hold()):
+            command = known.held.way_out(twins=bool(hold.twins))
+            return found | {"next": hold.ways, "nextCommand": command or None}
+        advice = advice or next((gap.fix for gap in gaps if gap.code == QUORUM_LOST), "")
+        return found | ({"next": advice} if advice else {})
 
     @cached_property
     def _unlock(self) -> Unlock | None:
@@ -83,6 +90,8 @@ class GuardViews(Views):
         holds = [] if self.service.settings.roll_back_others else [RISK_OF_HOLDS]
         risk = " ".join([*(f"{one}." for one in self._reader.risks()), *holds])
         found = {**found, "hold": to_json(hold), "risk": risk, "unlock": to_json(self._unlock)}
+        if found["execution"] and "nextCommand" in found:  # somebody is ending the hold
+            del found["next"], found["nextCommand"]
         if unlock := self._unlock:
             found.setdefault("next", "when you are done, run `quorumshift resume`")
             why = "see `unlocked` above"

@@ -4,19 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.lock_record import MOST_MINUTES
+from quorumshift.guard.decisions.identity import Identity, outsiders
+from quorumshift.guard.decisions.memory import Limits, Observation
 from quorumshift.guard.decisions.services import ServiceTasks
+from quorumshift.guard.loop import limits_of
 from quorumshift.guard.views.plan import outdating, preview_nodes
 from quorumshift.ports.deployments import NodeByNode
 from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.nodes import NodeRow, stable_names
 from quorumshift.report.reading import short
+
+if TYPE_CHECKING:
+    from quorumshift.guard.records import RollingDeployments
 
 _TRIES = 3
 
@@ -46,6 +53,21 @@ def observe_fleet(service: Service) -> FleetState:
         if tasks == {task for one in services for task in one.tasks}:
             return FleetState(look.cluster, services, look.busy, look.lock_minutes)
     raise ObservationFailed("tasks started or stopped while they were observed; try again")
+
+
+def as_the_guard_sees(
+    service: Service, cluster: ClusterObservation, each: Sequence[ServiceTasks]
+) -> tuple[Observation, Limits]:
+    """Complete an observation of the nodes, so that a command can ask the guard's decisions."""
+    deployments, settings = cast("RollingDeployments", service.deployments), service.settings
+    services, judge = deployments.fleet.survey(), Cluster(service)
+    state = deployments.known(services).heeding(services, cluster.at)
+    if unlock := state.unlocked(cluster.at):
+        each = unlock.marking(each)
+    outside = outsiders(cluster, Identity(), services, managed=settings.manages_members)
+    facts = derive_facts(cluster, judge.dialect, judge.policy)
+    seen = Observation(facts, services, tuple(each), state, outsiders=outside)
+    return seen, limits_of(settings)
 
 
 def predict(

@@ -60,10 +60,10 @@ class GuardMessages(Messages):
         text = f"This has ended, and each voter that answers gets its lock again: {unlock.text}"
         return self._compose("the guard is back", DeployState(), text, (STATUS,))
 
-    def down(self, found: Outage, services: Services) -> Notification:
+    def down(self, found: Outage, services: Services, advice: str) -> Notification:
         """Report an outage of static nodes."""
         title = "the Raft cluster has lost its quorum" if found.leaderless else "nodes are down"
-        text = f"{found.text(services)} Next: {found.advice}."
+        text = f"{found.text(services)} Next: {advice}."
         return self._compose(title, DeployState(), text, (STATUS,))
 
     def held(self, state: DeployState, now: str, ways: str) -> Outcome:

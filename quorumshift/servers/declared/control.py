@@ -5,12 +5,12 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, NamedTuple, NoReturn
 
 from quorumshift.adapters.access import Access
-from quorumshift.adapters.connection import MOST_BYTES, CallFailed, endpoint, in_parallel
+from quorumshift.adapters.connection import MOST_BYTES, CallFailed, Security, endpoint, in_parallel
 from quorumshift.adapters.http import SUCCESS, request
 from quorumshift.domain.cluster.observation import (
     Membership,
@@ -116,8 +116,9 @@ class DeclaredNodes:
         """No body is quoted: a stranger may echo our credentials."""
         security, known = self.access.security, self.access.known
         if known.username and not known.token:
-            pair = base64.b64encode(f"{known.username}:{known.password}".encode()).decode()
-            security = replace(security, token=f"Basic {pair}")
+            pairs = (f"{one.username}:{one.password}".encode() for one in known.logins)
+            tokens = (f"Basic {base64.b64encode(pair).decode()}" for pair in pairs)
+            security = Security(security.tls, security.name, *tokens)
         try:
             with request(address, self.port, path, body or {}, _SECONDS, security, method) as got:
                 status, text = got.status, got.read(MOST_BYTES)

@@ -34,7 +34,8 @@ _OLD_TOKEN = "invalid auth token"
 _NO_USERS = "authentication is not enabled"
 """etcd's error if authentication is off: it refuses a token, and allows everything without."""
 _LEARNER = "not supported for learner"
-_REFUSALS = (_NO_USER, *_DENIED, _OLD_TOKEN, "authentication failed")
+_WRONG_PASSWORD = "authentication failed"
+_REFUSALS = (_NO_USER, *_DENIED, _OLD_TOKEN, _WRONG_PASSWORD)
 _SIGN_IN, _RANGE = "/v3/auth/authenticate", "/v3/kv/range"
 _ANY_KEY = {"key": "AA==", "limit": "1", "serializable": True, "count_only": True}
 _ROLES = "/v3/auth/role/list"
@@ -154,10 +155,12 @@ class EtcdClient:
         if self._access.security is not used:
             return None
         plain = replace(used, token="")
-        known = self._access.known
-        user = {"name": known.username, "password": known.password}
         try:
-            response = self._send(address, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
+            for known in self._access.known.logins:
+                user = {"name": known.username, "password": known.password}
+                response = self._send(address, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
+                if _WRONG_PASSWORD not in response.message:
+                    break
         except NoReply as error:
             raise NotSent(
                 f"etcd runs, but the sign-in (which needs a quorum) failed: {error}"

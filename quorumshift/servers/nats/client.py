@@ -64,6 +64,8 @@ class NatsClient:
     status_timeout: float = 4.0
     _tls_first: set[str] = field(default_factory=set, init=False, repr=False, compare=False)
     """The addresses of the servers with ``handshake_first``."""
+    _unrotated: set[str] = field(default_factory=set, init=False, repr=False, compare=False)
+    """The addresses of those that take only the secret's previous version."""
 
     def servers(
         self, addresses: Sequence[str], probes: Mapping[str, Json]
@@ -92,6 +94,18 @@ class NatsClient:
         return [str(reply.get("server", {}).get("name")) for reply in replies]
 
     async def _server(self, address: str, probes: Mapping[str, Json]) -> Server | NoStatus:
+        """Each server has its own users. So the secret's other version is tried too, and kept if it
+        works."""
+        first = await self._greeted(address, probes)
+        if isinstance(first, Server) or not first.denied[1] or len(self.access.known.logins) < 2:
+            return first
+        self._unrotated.symmetric_difference_update({address})
+        if isinstance(second := await self._greeted(address, probes), Server):
+            return second
+        self._unrotated.discard(address)
+        return first
+
+    async def _greeted(self, address: str, probes: Mapping[str, Json]) -> Server | NoStatus:
         """A server with ``handshake_first`` does not greet before TLS, and nothing announces that.
         So the other order is tried too, and kept if it works."""
         try:
@@ -134,7 +148,8 @@ class NatsClient:
         """Connect to this server and no other, and allow so many seconds more. Raises
         ``NoAnswerError`` for every failure."""
         host, port = endpoint(address, self.port)
-        known, security, connection = self.access.known, self.access.security, Client()
+        known = self.access.known.logins[-1 if address in self._unrotated else 0]
+        security, connection = self.access.security, Client()
         reported: list[Exception] = []
         signed_in = False
 

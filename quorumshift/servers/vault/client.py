@@ -151,7 +151,9 @@ class VaultClient:
     def _open(
         self, address: str, path: str, body: Json | None, seconds: float, token: str
     ) -> Iterator[HTTPResponse]:
-        security = replace(self.access.security, token=token and f"Bearer {token}")
+        security = self.access.security
+        if token != self.access.known.token:
+            security = replace(security, token=token and f"Bearer {token}", old_token="")
         with request(
             address,
             self.port,
@@ -164,7 +166,7 @@ class VaultClient:
             connect_seconds=CONNECT_SECONDS,
         ) as response:
             if response.status not in SUCCESS:
-                errors = _errors(response, token)
+                errors = _errors(response, token, security.old_token.removeprefix("Bearer "))
                 for words, option in _LISTENER_OPTIONS.items():
                     if words in errors:
                         raise Denied(
@@ -188,14 +190,16 @@ def _reply(response: HTTPResponse) -> Reply:
     return Reply(body, response.getheader("X-Vault-Raft-Node-Id") or "")
 
 
-def _errors(response: HTTPResponse, token: str) -> str:
+def _errors(response: HTTPResponse, *tokens: str) -> str:
     """Vault's error texts in one line. No other text is quoted."""
     try:
         text = " ".join(json.loads(response.read(MOST_BYTES))["errors"])
     except (ValueError, KeyError, TypeError):
         return "not an error of Vault's"
     text = text.rpartition(" occurred:")[2].replace("\t* ", "")
-    lines = filter(None, (text.replace(token, "***") if token else text).splitlines())
+    for token in filter(None, tokens):
+        text = text.replace(token, "***")
+    lines = filter(None, text.splitlines())
     return ", ".join(lines)[: 2 * LONGEST_TEXT]
 
 

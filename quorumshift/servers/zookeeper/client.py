@@ -111,8 +111,10 @@ class ZooKeeperClient:
         with self._connected(address, deadline) as connection:
             session, known = Session(connection, deadline), self.access.known
             try:
-                if known.username:
-                    session.call(Auth(0, "digest", f"{known.username}:{known.password}"))
+                for one in (
+                    one for one in known.logins if one.username
+                ):  # it has the rights of all
+                    session.call(Auth(0, "digest", f"{one.username}:{one.password}"))
                 yield session
             except ZookeeperError:
                 _close(session)

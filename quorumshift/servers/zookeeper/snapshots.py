@@ -38,7 +38,7 @@ class AdminServer:
                 "no snapshot was saved: the AdminServer takes only a user and a password in ASCII, "
                 "without spaces. Change them in raft.secret"
             )
-        security = replace(self._access.security, token=f"digest {user}")
+        security = replace(self._access.security, token=f"digest {user}", old_token="")
         request = (address, self._port, _PATH, {}, seconds, security, "GET")
         with (
             failures(address, seconds),

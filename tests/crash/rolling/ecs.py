@@ -8,7 +8,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from tests.crash.aws import Aws, Operation, when
-from tests.crash.rolling.scheduler import CANNOT_PULL, CRASHED, DRAINED, SCALED, Scheduler
+from tests.crash.rolling.scheduler import BY_USER, CANNOT_PULL, CRASHED, DRAINED, SCALED, Scheduler
 from tests.crash.service import Task, TaskSet
 from tests.sample import ACCOUNT, SETTINGS
 
@@ -30,6 +30,7 @@ class RollingAws(Aws):
             "tag_resource": self._tag_service,
             "describe_container_instances": self._instances,
             "update_service": self._update,
+            "stop_task": lambda task, **_: self._service.stop(task) or {},
             "describe_task_definition": self._definition,
             "list_service_deployments": self._running,
             "stop_service_deployment": lambda serviceDeploymentArn, **_: (
@@ -155,6 +156,7 @@ class RollingAws(Aws):
 
     def _ending(self, at: float, reason: str) -> dict[str, Any]:
         codes = {CRASHED: "EssentialContainerExited", CANNOT_PULL: "TaskFailedToStart"}
+        codes[BY_USER] = "UserInitiated"
         return super()._ending(at, reason) | (
             {"stopCode": codes[reason]} if reason in codes else {}
         )

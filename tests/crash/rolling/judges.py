@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 FINAL = ("deployed", "restored", "rolled back", "failed", "held", "superseded")
 """How messages begin that report an end."""
 BEYOND_TOLERANCE = "a bad version and more failures than are tolerated beside it"
+CAME_BACK_BAD = "ECS replaced a lost voter with the bad version"
 UNLOCKED = "ECS stopped a voter that it had no slot or no time to protect, beside a failure"
 UNSEEN = "a crashing version took votes by itself while no function could act"
 FAIL_AS_VOTERS = (CRASHES_AS_VOTER, HANGS_AS_VOTER)
@@ -66,8 +67,8 @@ class RollingWatcher(Watcher):
         self._passed: set[Task] = set()
         self._refused: set[TaskSet] = set()
         self._given_up_in_freeze = 0
-        self.failures = 0
-        """How many voters have failed for no fault of a version since the cluster was whole."""
+        self.failures: list[Task] = []
+        """The voters that have failed for no fault of a version since the cluster was whole."""
         self.is_lost = False
         self.forced = ""
         self._flaws: list[float] = []
@@ -115,15 +116,18 @@ class RollingWatcher(Watcher):
         is in docs/guarantees.md. A step of ours is judged by itself, whatever this says."""
         world, service = self.world, self.world.service
         tolerance = (world.size - 1) // 2
-        if self.failures >= tolerance and self._flaws:
-            return BEYOND_TOLERANCE
         down = {one.address for one in world.cluster.voters() if not one.up}
+        failures = sum(task.address in down for task in self.failures)
+        if failures >= tolerance and self._flaws:
+            return BEYOND_TOLERANCE
+        if self._flaws and failures + self._replaced_by_bad(down) >= tolerance:
+            return CAME_BACK_BAD
         retired = {at for _, at, why in service.ended if why == RETIRED} & down
         flaws = set(map(service.flaw_of, service.primaries.values()))
         if retired and flaws <= {CRASHES, NEVER_JOINS}:
             return BEYOND_TOLERANCE  # no successor could take their place before the date
         stopped = {at for _, at, why in service.ended if why == SCALED} & down
-        if self.failures + bool(self._flaws) >= tolerance and stopped - self._released:
+        if failures + bool(self._flaws) >= tolerance and stopped - self._released:
             return UNLOCKED
         # A released member that nobody could remove has spent the tolerance like a crash.
         unremoved = service.shape.joins and down & self._released and self._is_out()
@@ -137,6 +141,16 @@ class RollingWatcher(Watcher):
         if service.shape.joins and self._flaws and not self._could_act_since(dead_since):
             return UNSEEN
         return ""
+
+    def _replaced_by_bad(self, down: set[str]) -> int:
+        """How many failed voters ECS has brought back in a flawed version, which has failed too.
+        Only with static members does the successor vote without our doing."""
+        service = self.world.service
+        if not (service.shape.static or service.shape.joins):
+            return 0
+        flawed = (task for task, flaw in service.flaws.items() if flaw and task.address in down)
+        groups = {task.set.group for task in flawed}
+        return sum(t.address not in down and t.set.group in groups for t in self.failures)
 
     def _is_out(self) -> bool:
         return any(map(self.world.calls.out, ("lambda", "ecs", "raft")))
@@ -183,7 +197,7 @@ class RollingWatcher(Watcher):
         # A voter whose version is going to take it down spends the tolerance already.
         sound = {t for t in self.kept() if service.flaws.get(t) not in (CRASHES, *FAIL_AS_VOTERS)}
         if len(voting) == len(world.cluster.voters()) >= world.size and sound >= {*voting}:
-            self.failures, self._flaws = 0, []
+            self.failures, self._flaws = [], []
         if not world.cluster.has_quorum() and not self.is_lost:
             self.is_lost, self.forced = True, self._why_forced()
             if not self.forced:

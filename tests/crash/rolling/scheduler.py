@@ -30,6 +30,7 @@ BREAKER_FAILURES = 3
 ENTRIES = 600
 """Of the Raft log, so that a new node lags for some seconds."""
 SCALED, CRASHED = "Scaling activity initiated by deployment", "Essential container in task exited"
+BY_USER = "Task stopped by user"
 CANNOT_PULL = "CannotPullContainerError: not found"
 RETIRED = "Service sample: ECS is performing maintenance on the underlying infrastructure"
 DRAINED = "Service sample: container instance is in DRAINING state"
@@ -226,6 +227,10 @@ class Scheduler(Service):
         self._tell_to_stop(task, seconds)
         self.sweep()
 
+    def stop(self, arn: str) -> None:
+        """As StopTask does."""
+        self.interrupt(next(one for one in self.tasks if one.arn == arn), BY_USER, STOPS_SECONDS)
+
     def sweep(self) -> None:
         """Have the scheduler act soon."""
         self.touch()
@@ -236,6 +241,8 @@ class Scheduler(Service):
     def end(self, task: Task, reason: str, *, again: bool = False) -> None:
         """See there."""
         self.stopping.pop(task, None)
+        if task in task.set.tasks and (node := self.cluster.at(task.address)):
+            node.cut = False
         super().end(task, reason, again=again)
 
     def boot(self, address: str) -> None:
@@ -252,7 +259,10 @@ class Scheduler(Service):
             ):
                 return  # it is a twin, and its node runs elsewhere
             self.cluster.move(node, address)
+        was_down = self.shape.static and not self.cluster.has_quorum()
         super().boot(address)
+        for one in self.cluster.voters() if was_down else ():  # each has its log on its volume
+            one.applied = len(self.cluster.log) if one.up else one.applied
 
     def _join(self, task: Task) -> None:
         cluster = self.cluster

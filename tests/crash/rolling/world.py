@@ -78,14 +78,20 @@ DECLARED_ENGINES = tuple(
 BREAKER, UPDATE, REVERT, CHECKS, CLOSED = "breaker", "update", "revert", "checks", "closed"
 TWINS, RETIRE, DRAIN = "twins", "retire", "drain"
 NO_TABLE = "outage:dynamodb"
+HANG, CUT, FLAKY, LATE = _OF_SICK_DAYS = ("hang", "cut", "flaky", "late")
 KINDS = (*BAD, BREAKER, UPDATE, REVERT, TWINS, RETIRE, DRAIN, CHECKS, CLOSED, NO_TABLE)
+KINDS += _OF_SICK_DAYS
 """Further faults. ``bad:``: tasks of the new version that start from then on crash, never join,
 make the alarm fire, fail the check, or crash or hang so many seconds after they got a vote.
 ``update``: somebody deploys a third revision. ``twins``: the same, at ECS's default percentages.
 ``revert``: somebody deploys the first one again. ``retire``: AWS announces that it stops all tasks
 of now after so many seconds. ``drain``: the instances of ``#`` voters are drained, and terminated
 after so many seconds. No faults: ``breaker`` (ECS's circuit breaker rolls back), ``checks`` (one is
-configured) and ``closed`` (a deployment freeze, in whole minutes)."""
+configured) and ``closed`` (a deployment freeze, in whole minutes). ``hang``: ``#`` voters of the
+first version answer nobody any more, whatever the cluster tolerates. ``cut``: the same, but they
+answer us, and one is spared. ``flaky``: from then on we lose 2 % of the nodes' replies, by the dice
+``#``. ``late``: the first deployment begins only then."""
+LOST_REPLIES = 0.02
 TAG_OF_IMAGE = "stable"
 APART_SECONDS = 4.0
 """Between the updates of two services by somebody else."""
@@ -151,15 +157,32 @@ class RollingDeeds(Deeds):
         elif fault.kind == DRAIN:
             for task in world.watcher.voting()[: fault.which]:
                 self._drain(task, fault.seconds)
+        elif fault.kind in (HANG, CUT):
+            self._sicken(fault)
+        elif fault.kind == FLAKY:
+            world.dice = random.Random(fault.which)
         elif fault.kind == "stop:deployment":
             for name in service.counts:
                 service.roll_back(name)
         elif not (fault.kind == "few" and service.shape.per_node):
-            before = world.watcher.healthy_voters()
+            before = world.watcher.voting()
             super().do(fault)
-            lost = before - world.watcher.healthy_voters()
-            self.struck += [self._hub.now] * lost
-            world.watcher.failures += lost
+            self._note_losses(before)
+
+    def _note_losses(self, before: list[Task]) -> None:
+        watcher = self._world.watcher
+        lost = [task for task in before if task not in watcher.voting()]
+        self.struck += [self._hub.now] * len(lost)
+        watcher.failures += lost
+
+    def _sicken(self, fault: Fault) -> None:
+        service, before = self._service, self._world.watcher.voting()
+        old = [one for one in before if one.set.made < BEGAN]
+        for task in old[fault.kind == CUT :][: fault.which]:
+            node = self._cluster.at(task.address)
+            node.up, node.cut = False, fault.kind == CUT
+        service.touch()
+        self._note_losses(before)
 
     def _retire(self, tasks: list[Task], seconds: float) -> None:
         """AWS Health delivers durably, so even a deaf guard gets the notice."""
@@ -194,6 +217,7 @@ class RollingWorld(World):
         self._shape = (SHAPES | JOINING)[shape]
         self.deploys_itself, self.is_deaf = "outside" not in how, "deaf" in how
         self._how, self._updating = how, 0
+        self.dice: random.Random | None = None
         closed = (one for one in schedule if one.kind == CLOSED)
         self.freezes = [(BEGAN + one.at, BEGAN + one.at + one.seconds) for one in closed]
         self.updates: list[tuple[str, str]] = []
@@ -267,6 +291,11 @@ class RollingWorld(World):
             return [_digest(FIRST)]
         return [self.new] * (self.new != OLD)
 
+    @property
+    def is_flaky(self) -> bool:
+        """Whether we lose some of the nodes' replies."""
+        return self.dice is not None
+
     def faults_left(self) -> bool:
         """See there."""
         return bool(self._updating) or super().faults_left()
@@ -274,6 +303,14 @@ class RollingWorld(World):
     # Who deploys
 
     def begin(self, name: str, given: dict[str, Any]) -> None:
+        """See there."""
+        delay = max((one.at for one in self.schedule if one.kind == LATE), default=0)
+        if name == FIRST and delay:
+            self.hub.after(delay, lambda: self._deploy(name, given))
+        else:
+            self._deploy(name, given)
+
+    def _deploy(self, name: str, given: dict[str, Any]) -> None:
         """Each deployment has another image."""
         same = name == FIRST and "same" in self._how
         if name == FIRST and not self.deploys_itself:
@@ -352,6 +389,8 @@ class RollingWorld(World):
 
     def _observe(self, addresses: Sequence[str]) -> RaftView:
         """Static members are listed by DNS name, and answer at it too."""
+        lost = {one for one in addresses if self.dice and self.dice.random() < LOST_REPLIES}
+        addresses = [one for one in addresses if one not in lost]
         if not self._shape.static:
             return super()._observe(addresses)
         nodes = self.service.nodes

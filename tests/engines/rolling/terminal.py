@@ -138,21 +138,25 @@ class Terminal:
         assert not wrong, wrong
         return found
 
-    def _run(self, code: int, line: str) -> tuple[str, str]:
+    def typed(self, line: str) -> tuple[int, str, str]:
+        """Run a command within a process of the hub. Returns its exit code and both outputs."""
         world, out, err = self.world, _Stream(), _Stream()
-
-        def command() -> int:
-            out.writer = err.writer = getcurrent()
-            world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
-            return main([*line.split(), "--config", str(self._configuration)])
-
+        out.writer = err.writer = getcurrent()
+        world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
         with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-            process = world.hub.spawn(command)
-            self.until(lambda: process.over)
-        shown = f"$ quorumshift {line}\n{err.getvalue()}{out.getvalue()}"
+            code = main([*line.split(), "--config", str(self._configuration)])
+        return code, out.getvalue(), err.getvalue()
+
+    def _run(self, code: int, line: str) -> tuple[str, str]:
+        process = self.world.hub.spawn(lambda: self.typed(line))
+        self.until(lambda: process.over)
+        if process.error:
+            raise process.error
+        ended, out, err = process.value
+        shown = f"$ quorumshift {line}\n{err}{out}"
         self.printed += "" if "--output json" in line else shown
-        assert (process.value, process.error) == (code, None), shown
-        return out.getvalue(), err.getvalue()
+        assert ended == code, shown
+        return out, err
 
     def until(self, holds: Callable[[], object]) -> None:
         """Let time pass."""
@@ -189,11 +193,8 @@ class Terminal:
 
 
 @contextlib.contextmanager
-def terminal(
-    shape: str, folder: Path, faults: str = "", deployment: str = ""
-) -> Iterator[Terminal]:
-    """A cluster at rest. ``faults`` strike at once. ``deployment``: more keys of that table."""
-    world = RollingWorld(engine=f"rolling:{shape}", strict=True)
+def keyboard(world: RollingWorld) -> Iterator[None]:
+    """Commands that are run from here on see this world, and its time."""
     hub = world.hub
     account = SimpleNamespace(
         client=lambda name, *_: world.calls.client(name),
@@ -212,12 +213,21 @@ def terminal(
             for one in ("deploy", "resume", "replace")
         },
     }
-    with world.patched(), contextlib.ExitStack() as stack:
+    with contextlib.ExitStack() as stack:
         stack.enter_context(mock.patch.object(Service, "account", account))
         for place, value in places.items():
             stack.enter_context(mock.patch(place, value))
-        stack.callback(hub.close)
-        hub.after(600, world._keep)
+        yield
+
+
+@contextlib.contextmanager
+def terminal(
+    shape: str, folder: Path, faults: str = "", deployment: str = ""
+) -> Iterator[Terminal]:
+    """A cluster at rest. ``faults`` strike at once. ``deployment``: more keys of that table."""
+    world = RollingWorld(engine=f"rolling:{shape}", strict=True)
+    with world.patched(), keyboard(world), contextlib.closing(world.hub):
+        world.hub.after(600, world._keep)
         for fault in read(faults, KINDS):
             world.deeds.do(fault)
         yield Terminal(world, folder, deployment)

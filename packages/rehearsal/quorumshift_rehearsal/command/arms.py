@@ -67,7 +67,9 @@ def _ways(options: argparse.Namespace) -> dict[str, Way]:
             without_guard(options.between),
             replace(without_deployment(options.between), name=guarded.name),
         )
-    what = Options(**arguments.scale_of(options), fault=None, way=arms[0] if arms else guarded)
+    what = Options(
+        **arguments.scale_of(options), fault=options.fault, way=arms[0] if arms else guarded
+    )
     what.check(what.program.sample)
     if not what.rolls:
         return WAYS
@@ -87,6 +89,7 @@ def _run(way: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
     scale["contract"] = options.contract.name
     scale |= {"shape": options.shape, "deployed-by": options.deployed_by, "ec2": options.ec2}
     scale["between"] = options.between and options.between.name
+    scale["fault"] = options.fault and options.fault.name
     scale["engine"] = options.engine if options.engine == ROLLING else None
     command = [sys.executable, "-m", __name__, way.name]
     command += [f"--{name}={value}" for name, value in scale.items() if value is not None]
@@ -127,6 +130,7 @@ def main() -> int:
     parser.add_argument("way", choices=WAYS)
     arguments.add_scale_to(parser)
     parser.add_argument("--between", type=arguments.scenario)
+    parser.add_argument("--fault", type=arguments.fault)
     add_debug(parser)
     options = parser.parse_args()
 
@@ -145,7 +149,7 @@ def _run_here(way: Way, options: argparse.Namespace) -> int:
     from quorumshift_rehearsal.views.live import live_view
     from quorumshift_rehearsal.views.outcome import as_json
 
-    what = Options(**arguments.scale_of(options), fault=None, way=way)
+    what = Options(**arguments.scale_of(options), fault=options.fault, way=way)
     with Rehearsal(what) as rehearsal, live_view(rehearsal, sys.stderr):
         result = rehearsal.run()
     print(page(as_json(result)), flush=True)

@@ -80,7 +80,7 @@ class LongFaults:
         """The operator wants another node instead of the leader. The command must refuse it: the
         deployment replaces every node."""
         leader = self._victims.leader()
-        said = self._command("replace", leader, "--yes")
+        said = self.command("replace", leader, "--yes")
         if said.returncode != ExitCode.REFUSED or "replaces every node" not in said.stderr:
             raise RuntimeError(f"`quorumshift replace` was not refused: {said}")
         self._say(f"`quorumshift replace {leader}` was refused: {said.stderr.strip()}")
@@ -88,10 +88,11 @@ class LongFaults:
     def stop(self) -> None:
         """The operator stops the deployment with the command."""
         self._say("the operator runs `quorumshift stop`")
-        if (said := self._command("stop", "--no-wait")).returncode:
+        if (said := self.command("stop", "--no-wait")).returncode:
             raise RuntimeError(f"`quorumshift stop` failed: {said}")
 
-    def _command(self, *words: str) -> subprocess.CompletedProcess[str]:
+    def command(self, *words: str) -> subprocess.CompletedProcess[str]:
+        """The operator runs quorumshift with these words."""
         env = {
             "AWS_ENDPOINT_URL": self._world.endpoint,
             "AWS_REGION": "us-east-1",

@@ -118,6 +118,7 @@ _ENDS = {
     "bad-image": Outcome.ROLLED_BACK,
     "late-crash": Outcome.ROLLED_BACK,
     "hang": Outcome.ROLLED_BACK,
+    "hung-majority": Outcome.DEPLOYED,
     "moved-tag": Outcome.ROLLED_BACK,
     "twins": Outcome.ROLLED_BACK,
     "unhealthy-green": Outcome.ROLLED_BACK,
@@ -226,7 +227,7 @@ def cause_of(name: str, engine: str = CODEDEPLOY) -> str:
 
 def loses_quorum(name: str) -> bool:
     """Whether the quorum is lost on purpose. Then nobody is served for a while."""
-    return parse_fault(name).action is Action.LOSE_QUORUM
+    return parse_fault(name).action in (Action.LOSE_QUORUM, Action.HANG_MAJORITY)
 
 
 def may_fail(name: str) -> int:

@@ -73,6 +73,7 @@ class Action(StrEnum):
     LOSE_REPLY = "do the step and lose the answer"
     CRASH_LATE = "kill each new server a minute after it has begun to vote"
     HANG = "freeze each new server a minute after it has begun to vote"
+    HANG_MAJORITY = "freeze most servers before the deployment; a person does as advised"
     MOVE_TAG = "push a version that crashes late to the tag that runs, and force a deployment"
     TWINS = "deploy from outside, and set ECS's default percentages in the same calls"
 
@@ -127,6 +128,12 @@ FAULTS = {
             engine=ROLLING,
         ),
         Fault("hang", "rolling: new voters hang after a minute", Action.HANG, engine=ROLLING),
+        Fault(
+            "hung-majority",
+            "rolling: most nodes hang, and a fix waits",
+            Action.HANG_MAJORITY,
+            engine=ROLLING,
+        ),
         Fault(
             "moved-tag",
             "rolling: the tag gets an image that crashes",

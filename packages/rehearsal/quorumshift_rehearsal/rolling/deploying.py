@@ -175,7 +175,7 @@ WITH_TWINS = replace(
 BY_TAG = replace(
     OUTSIDE, about="its owner moves the tag, and forces a deployment of every service", begin=ByTag
 )
-WAY_OF_FAULT = {Action.TWINS: WITH_TWINS, Action.MOVE_TAG: BY_TAG}
+WAY_OF_FAULT = {Action.TWINS: WITH_TWINS, Action.MOVE_TAG: BY_TAG, Action.HANG_MAJORITY: OUTSIDE}
 """The faults that say who deploys, and how."""
 
 

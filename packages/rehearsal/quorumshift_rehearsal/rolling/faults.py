@@ -14,6 +14,7 @@ from quorumshift.states import POLL_DEPLOYMENT
 from quorumshift_rehearsal.faults.injector import FaultInjector, NeverCame
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import Action, Fault
+from quorumshift_rehearsal.rolling.hung_majority import freeze_majority, operator
 from quorumshift_rehearsal.rolling.late_failure import CRASH, HANG, LateFailure
 from quorumshift_rehearsal.rolling.shapes import alarm_of
 from quorumshift_rehearsal.waiting import wait_for
@@ -24,7 +25,7 @@ IN_BOTH_SHAPES = (
     "moved-tag",
 )
 IN_ONE_SERVICE = (*IN_BOTH_SHAPES, "scale-in", "scale-out", "damaged-copy")
-IN_SERVICE_PER_NODE = (*IN_BOTH_SHAPES, "twins")
+IN_SERVICE_PER_NODE = (*IN_BOTH_SHAPES, "twins", "hung-majority")
 _SIGNALS = {Action.CRASH_LATE: CRASH, Action.MOVE_TAG: CRASH, Action.HANG: HANG}
 _KILLS = (Action.KILL_BLUE_LEADER, Action.KILL_BLUE_FOLLOWER)
 _VOTE_SECONDS = 180.0
@@ -64,6 +65,10 @@ class RollingInjector(FaultInjector):
     @contextlib.contextmanager
     def during(self, fault: Fault | None) -> Iterator[None]:
         """See ``FaultInjector``. A late failure has no moment: it strikes each new task."""
+        if fault and fault.action is Action.HANG_MAJORITY:
+            with self._hung_majority(fault):
+                yield
+            return
         if fault is None or fault.action not in _SIGNALS:
             with super().during(fault):
                 yield
@@ -73,6 +78,18 @@ class RollingInjector(FaultInjector):
             yield
         if not failure.count:
             raise NeverCame(f"{fault.name}: no new task voted for a minute, so nothing was done")
+
+    @contextlib.contextmanager
+    def _hung_majority(self, fault: Fault) -> Iterator[None]:
+        is_guarded = any(task.protected for task in self._ecs.tasks())
+        self._claim()
+        freeze_majority(self._world, self._ecs, self._observer, self._victims)
+        with contextlib.ExitStack() as stack:
+            if is_guarded:
+                stack.enter_context(operator(self._world, self._long_faults.command, self._start))
+            self._done.set()
+            yield
+        self._finish(fault)
 
     def _strike_at_step(self, fault: Fault, moment: Moment) -> None:
         moment = moment if _can_come(moment) else _DURING  # the default of blue/green

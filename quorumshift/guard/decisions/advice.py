@@ -1,0 +1,139 @@
+"""Says what the operator should do next about the nodes. Messages and ``status`` both ask here.
+
+A command that the advice names must work in that very state, and do no harm. So the advice names
+none where only a person can tell, as when a node may serve behind a fault of our network.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorumshift.domain.cluster.observation import Node, quorum
+from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
+from quorumshift.domain.recovery.lone_restart import PAGE
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.memory import Limits, Observation
+from quorumshift.guard.decisions.outage import Outage, do, known_broken, outage
+from quorumshift.guard.decisions.record import Record, Status
+from quorumshift.guard.decisions.services import ServiceTasks
+
+_BLIND = "check with `quorumshift doctor` that the functions reach the nodes"
+
+
+def next_step(seen: Observation, limits: Limits) -> str:
+    """Return the most urgent thing to do, as a clause; empty: nothing, or only to end a hold."""
+    cluster, found = seen.facts.observation, outage_of(seen, limits)
+    if found and found.waiting:
+        return (
+            f"if the deployment that waits is the fix, run `quorumshift unlock "
+            f"{' '.join(found.waiting)}`; it shows what may be lost, and asks"
+        )
+    if limits.managed and (lost := find_lost_quorum(cluster)):
+        return _recovery(lost, limits)
+    if seen.unlock and found and _starts(seen):
+        return "wait for the new tasks, and read their logs if that takes long"
+    if seen.unlock:
+        return "when you are done, run `quorumshift resume`"
+    record = _unended(seen)
+    if (watch := seen.state.watch) and watch.failure and not record:
+        back = "run `quorumshift rollback`, unless you know of another cause than the version"
+        return "deploy a fixed version" if watch.irreversible else back
+    if nodes := hung(seen, limits):
+        name = _name(nodes[0], seen)
+        return f"read the log of {name}, which no longer answers; run `quorumshift replace {name}`"
+    if record and record.status is Status.HELD:
+        return ""
+    if found:
+        return _without_command(found, seen)
+    return _BLIND if is_down(seen, limits) else ""
+
+
+def outage_of(seen: Observation, limits: Limits) -> Outage | None:
+    """Return the outage of a static cluster."""
+    if limits.managed or seen.missing:
+        return None
+    return outage(seen.facts.observation, _marked(seen))
+
+
+def is_down(seen: Observation, limits: Limits) -> bool:
+    """Whether so many nodes fail that the rules release none."""
+    cluster = seen.facts.observation
+    if not limits.managed:
+        return bool(outage_of(seen, limits))
+    blind = cluster.nodes and not any(node.report for node in cluster.nodes)
+    return bool(find_lost_quorum(cluster) or blind) and not cluster.unsupported
+
+
+def hung(seen: Observation, limits: Limits) -> list[Node]:
+    """Return the nodes whose task may be stopped at once, and which the guard does not replace
+    itself. Only a node that has answered has our lock, so none of them is still starting."""
+    facts, cluster, record = seen.facts, seen.facts.observation, _unended(seen)
+    if outage_of(seen, limits):
+        spare = known_broken(cluster, seen.services)
+    elif facts.known and not cluster.unsupported:
+        needed = len(seen.tasks) - 1 if cluster.declared else quorum(len(cluster.voters))
+        spare = list(cluster.nodes) if len(facts.health.healthy) >= needed else []
+    else:
+        return []
+    judged = record.targets if record and record.status is Status.RUNNING else {}
+    kept = (one for one in _marked(seen) if one.may_retire and one.name not in judged)
+    current = {task for one in kept for task in one.current}
+    return [n for n in spare if n.task in current and not n.report and is_ours(n, cluster.at)]
+
+
+def with_advice(gap: Gap, advice: str) -> Gap:
+    """Return a gap with the advice that fits the guard: ``recover`` may refuse."""
+    if gap.code != QUORUM_LOST:
+        return gap
+    return replace(gap, fix=advice or "stop no task, and read the nodes' logs")
+
+
+def _recovery(lost: LostQuorum, limits: Limits) -> str:
+    if lost.may_come_back:
+        mute = [node.address for node in lost.unreachable]
+        return (
+            f"stop no task, and find out why {and_list(mute)} {do(mute)} not answer: the data end "
+            f"with the tasks. If that cannot be mended, follow {PAGE}"
+        )
+    if limits.recovers:
+        return "stop no task, and run `quorumshift recover`; it asks before it acts"
+    return f"stop no task, and recover by hand, as {PAGE} explains"
+
+
+def _without_command(found: Outage, seen: Observation) -> str:
+    if found.gone:
+        return f"stop no task, and read in ECS's events why {and_list(found.gone)} cannot start"
+    logs = f"read the logs of {and_list(found.mute)}"
+    if _unended(seen):
+        return logs
+    first = logs if found.leaderless else f"{_BLIND}, and {logs}"
+    return f"{first}. If they are broken, deploy a fix in your usual way"
+
+
+def _starts(seen: Observation) -> bool:
+    """Whether a node that is down has a task which has never answered, or none."""
+    cluster = seen.facts.observation
+    new = (n for n in cluster.nodes if n.task and not (n.report or is_ours(n, cluster.at)))
+    return any(new) or not all(one.tasks for one in seen.tasks)
+
+
+def _unended(seen: Observation) -> Record | None:
+    return seen.record if seen.record and seen.record.is_open else seen.held
+
+
+def _marked(seen: Observation) -> tuple[ServiceTasks, ...]:
+    """A deployment that is held only for its deadline or a freeze is not known as bad."""
+    record = _unended(seen)
+    if record and (record.is_open or record.ended_by is not EndedBy.NOTHING):
+        return record.marking(seen.tasks, seen.services)
+    return seen.tasks
+
+
+def _name(node: Node, seen: Observation) -> str:
+    if len(seen.tasks) == 1:
+        return task_id(node.task)
+    return next(one.name for one in seen.tasks if node.task in one.tasks)

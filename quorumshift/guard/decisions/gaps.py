@@ -1,0 +1,55 @@
+"""Finds the gaps in a guard: those of every engine, and those that only it can have."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.advice import next_step, with_advice
+from quorumshift.guard.decisions.identity import GROWN
+from quorumshift.guard.decisions.memory import Limits, Observation
+from quorumshift.guard.decisions.verdict import why_locks_run_out
+
+_ON_PURPOSE = "; or, if the data may be lost, set cluster.may_scale_to_zero"
+
+
+def gaps_of(seen: Observation, limits: Limits) -> Iterator[Gap]:
+    """Yield what one observation shows. An election may look like a gap."""
+    cluster = seen.facts.observation
+    if seen.missing:
+        yield Gap(
+            "service-missing",
+            f"The service {and_list(seen.missing)} is gone. If a tool has replaced it, nothing "
+            "guards the new one",
+            "put the names of today's services into cluster.services or names.service, and "
+            "deploy the stack",
+        )
+    if cluster.unsupported:
+        cause = " ".join(cluster.unsupported).rstrip(". ")
+        yield Gap("unsupported", cause, "run `quorumshift status`")
+    yield from gaps_of_growth(seen)
+    for gap in find_gaps(cluster, seen.facts.policy) if seen.services else ():
+        to_zero = gap.code == "too-few-tasks" and not cluster.desired
+        yield with_advice(
+            replace(gap, fix=gap.fix + _ON_PURPOSE * to_zero), next_step(seen, limits)
+        )
+
+
+def gaps_of_growth(seen: Observation) -> Iterator[Gap]:
+    """Yield the gap of voters that belong to no guarded service."""
+    if seen.outsiders:
+        cause = f"No guarded service runs the voter {and_list(seen.outsiders)}"
+        yield Gap("unguarded-voters", f"{cause}, so nothing locks it", GROWN)
+
+
+def gaps_of_hold(seen: Observation) -> Iterator[Gap]:
+    """Yield a hold, and its locks that run out."""
+    if not (record := seen.held):
+        return
+    ways, expiry = record.ways_out(), first_expiry(seen.facts.observation)
+    cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
+    yield Gap(f"held-{record.id}", f"{cause}. Now {seen.health.rstrip('.')}", ways)
+    if why := why_locks_run_out(seen):  # its code is new each hour, and so is its message
+        yield Gap(f"locks-run-out-{seen.at // 3600:.0f}", why, ways, expiry)

@@ -1,0 +1,40 @@
+"""Decides when a lasting trouble is reported again: at growing intervals, and then once a day."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+_INTERVALS = (3600.0, 4 * 3600.0, 16 * 3600.0, 24 * 3600.0)
+
+
+@dataclass(frozen=True, slots=True)
+class Told:
+    """A trouble that was reported so many ``times``, the last one ``at``."""
+
+    cause: str
+    at: float
+    times: int = 1
+
+
+def interval(times: int) -> float:
+    """Return the seconds until a trouble that was reported so often is reported again."""
+    return _INTERVALS[max(1, min(times, len(_INTERVALS))) - 1]
+
+
+def due(told: Sequence[Told], causes: Collection[str], now: float) -> list[str]:
+    """Return those causes that must be reported now."""
+    recent = {one.cause for one in told if now - one.at < interval(one.times)}
+    return [cause for cause in causes if cause not in recent]
+
+
+def after_telling(told: Sequence[Told], causes: Collection[str], now: float) -> tuple[Told, ...]:
+    """Return what is known once these causes have been reported."""
+    times = {one.cause: one.times for one in told}
+    new = (Told(cause, now, times.get(cause, 0) + 1) for cause in causes)
+    return (*new, *(one for one in told if one.cause not in causes))
+
+
+def lasting(told: Sequence[Told], causes: Collection[str], now: float) -> tuple[Told, ...]:
+    """Forget the troubles that are over. One that comes and goes is reported hourly at most."""
+    return tuple(one for one in told if one.cause in causes or now - one.at < interval(1))

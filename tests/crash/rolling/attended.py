@@ -1,0 +1,193 @@
+"""Two more judges of a rolling deployment: the same day without a guard, and an operator who does
+as told. The engine has ``attended`` after a comma. Such a day may begin with a sick cluster, and
+goes on after a lost quorum."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import tempfile
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from quorumshift.domain.cluster.observation import quorum
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from tests.crash.faults import Fault, Schedule
+from tests.crash.functions import LONGEST_PAUSE
+from tests.crash.rolling.judges import RollingWatcher
+from tests.crash.rolling.operator import Operator
+from tests.crash.rolling.world import (
+    CUT,
+    DECLARED_ENGINES,
+    FLAKY,
+    HANG,
+    LATE,
+    ROLLING_ENGINES,
+    RollingWorld,
+)
+from tests.crash.verdict import Wrong
+from tests.crash.world import BEGAN, Ran
+from tests.engines.rolling.terminal import Terminal, keyboard
+
+ATTENDED = ",attended"
+ATTENDED_ENGINES = tuple(
+    one + ATTENDED
+    for one in (*ROLLING_ENGINES, *DECLARED_ENGINES * 3)
+    if ",outside" in one and ",same" not in one
+    for _ in range(3 if ":static" in one and "declared" not in one else 1)
+)
+"""Static members count thrice: only they can be mended without a quorum."""
+LONGER_SECONDS = 300.0
+"""For so much longer a guarded cluster may be without a quorum."""
+DAY_SECONDS = 2 * 3600.0
+"""After the last fault."""
+NO_EVENTS = "ECS's events were lost, so the guard came with its schedule"
+NO_AWS = "the locks held while AWS did not answer"
+SPOKEN_AGAINST = "an alarm, a person or a failure of a new node spoke against the version"
+_AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deployment")
+_LONGEST_OUTAGE = 1800.0
+
+
+def sick_day(seed: int, schedule: Schedule, size: int) -> Schedule:
+    """Add to a seed's schedule that the version which serves fails, before its fix or during it."""
+    dice = random.Random(f"sick {seed}")
+    delay = dice.choice((0, 0, 60, 700))
+    at = 0 if delay else round(dice.choice((0, dice.uniform(0, 400))), 1)
+    sick = Fault(dice.choice((HANG, HANG, HANG, CUT)), at, which=dice.randint(1, size))
+    others = (
+        one if one.of_a_call else replace(one, at=one.at + delay) for one in schedule[: seed % 4]
+    )
+    short = (replace(one, seconds=min(one.seconds, _LONGEST_OUTAGE)) for one in others)
+    kept = (one for one in short if one.kind not in ("retire", "drain"))
+    flaky = [Fault(FLAKY, 0, which=seed)] * (dice.random() < 0.2)
+    return (*[Fault(LATE, delay)] * bool(delay), *[sick] * (dice.random() < 0.8), *flaky, *kept)
+
+
+class _Watcher(RollingWatcher):
+    """``down_seconds``: without a quorum, until the last look."""
+
+    def __init__(self, world: RollingWorld) -> None:
+        super().__init__(world)
+        self.down_seconds, self._looked, self._was_down = 0.0, world.hub.now, False
+        self.is_overruled = False
+
+    def look(self) -> None:
+        now = self.world.hub.now
+        self.down_seconds += (now - self._looked) * self._was_down
+        self._looked, self._was_down = now, not self.world.cluster.has_quorum()
+        super().look()
+
+    def _why_forced(self) -> str:
+        return "the day without a guard is the measure"
+
+    def stepped(self, step: str, before: int, stood: bool, died: int) -> None:
+        """Only a cluster that has a quorum can be harmed, and the operator has the last word."""
+        if stood and not self.is_overruled:
+            super().stepped(step, before, stood, died)
+
+
+class _Day(RollingWorld):
+    watcher_kind = _Watcher
+    watcher: _Watcher
+
+    @property
+    def last_fault(self) -> float:
+        return BEGAN + max((one.at + one.seconds for one in self._timed), default=0)
+
+    def is_whole(self) -> bool:
+        """Whether each task votes, and there is no other member."""
+        service, voters = self.service, self.cluster.voters()
+        counts = {len(self.watcher.voting()), len(voters), len(service.tasks)}
+        return len(counts) == 1 and len(voters) >= min(3, self.size)
+
+    def has_data(self) -> bool:
+        """Whether a quorum of the members can come back. Without a volume a node's data end with
+        its task, and nobody gets them out of one that hangs."""
+        if self.service.shape.static:
+            return not self.service.unread
+        return len(self.watcher.voting()) >= quorum(len(self.cluster.voters()))
+
+    def keeps_tasks(self) -> bool:
+        """Whether no acknowledged write has gone with its tasks."""
+        if self.service.shape.static:
+            return not self.service.unread
+        running, voters = {task.address for task in self.service.tasks}, self.cluster.voters()
+        return sum(one.address in running for one in voters) > len(voters) - quorum(len(voters))
+
+    def has_good_version(self) -> bool:
+        """Whether every node runs a new version that has no flaw."""
+        service = self.service
+        first, sets = service.digest(service.made[0]), {task.set for task in service.tasks}
+        new = all(service.digest(one) != first and not service.flaw_of(one) for one in sets)
+        return new and self.is_whole()
+
+
+class Unguarded(_Day):
+    """No function runs, and no task is locked. It lasts ``until`` then."""
+
+    def __init__(self, schedule: Schedule, size: int, *, engine: str, until: float) -> None:
+        super().__init__(schedule, size, engine=engine)
+        self.functions.send = lambda *_: None
+        self._until = until
+        for task in self.service.tasks:
+            task.locked_until = None
+
+    def _deploy(self, name: str, given: dict[str, Any]) -> None:
+        if name != "skip":
+            self.update_all(self.register(name))
+
+    def _is_over(self) -> bool:
+        return self.hub.now >= self._until
+
+    def _judge(self) -> Iterator[Wrong]:
+        return iter(())
+
+
+class AttendedWorld(_Day):
+    """``operator``: is there while it runs. ``twin``: the same day without a guard, afterwards."""
+
+    def __init__(self, schedule: Schedule = (), size: int = 3, *, engine: str, **_: Any) -> None:
+        super().__init__(schedule, size, engine=engine)
+        self._engine, self._forced = engine, ""
+
+    @contextlib.contextmanager
+    def _wired(self) -> Iterator[None]:
+        with super()._wired(), tempfile.TemporaryDirectory() as folder, keyboard(self):
+            self.operator = Operator(self, Terminal(self, Path(folder), ""))
+            yield
+
+    def _is_over(self) -> bool:
+        if self.hub.now >= self.last_fault + DAY_SECONDS:
+            return True
+        return self.watcher.at_rest() and not self.operator.is_busy
+
+    def _judge(self) -> Iterator[Wrong]:
+        self.watcher.look()
+        if self.has_data() and not self.is_whole():
+            yield "sick", f"the data exist, and the advice has ended with: {self.operator.last}"
+        until = max(self.hub.now, self.last_fault + EVERY_SECONDS)
+        self.twin = twin = Unguarded(self.schedule, self.size, engine=self._engine, until=until)
+        twin.run()
+        if twin.keeps_tasks() and not self.keeps_tasks():
+            yield "data", "data are lost that the day without a guard keeps"
+        longer = self.watcher.down_seconds - twin.watcher.down_seconds - LONGER_SECONDS
+        if longer > 0 and not self._is_forced(longer):
+            both = f"{self.watcher.down_seconds:.0f} s, and {twin.watcher.down_seconds:.0f} s"
+            yield "longer", f"without a quorum for {both} without a guard"
+        if twin.has_good_version() and not self.has_good_version():
+            if any(one.kind in _AGAINST for one in self.schedule):
+                self._forced = SPOKEN_AGAINST
+            else:
+                yield "undeployed", "a good version is deployed only without a guard"
+
+    def _is_forced(self, seconds: float) -> bool:
+        """Whether an exception of docs/guarantees.md explains so many seconds more."""
+        outages = sum(one.seconds + LONGEST_PAUSE for one in self.schedule if one.api)
+        if seconds <= outages + EVERY_SECONDS * self.is_deaf:
+            self._forced = NO_AWS if outages else NO_EVENTS
+        return bool(self._forced)
+
+    def _ran(self) -> Ran:
+        return replace(super()._ran(), forced=self._forced)

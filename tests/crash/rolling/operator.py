@@ -1,0 +1,118 @@
+"""An operator who types what ``status`` says to type, a minute after a message."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.report.answers import command_in
+
+if TYPE_CHECKING:
+    from tests.crash.rolling.attended import AttendedWorld
+    from tests.engines.rolling.terminal import Terminal
+
+REACTS_SECONDS = 60.0
+_WAITS_SECONDS = 300.0
+"""Until the next look, if there was nothing to do and the cluster is not well."""
+_GOOD_NEWS = ("started", "deployed", "takes long")
+_OPTIONS = {
+    "unlock": "--yes",
+    "resume": "--yes --no-wait",
+    "replace": "--yes --no-wait",
+    "rollback": "--yes --no-wait",
+    "stop": "--no-wait",
+}
+"""The commands that change something, with the answers to their questions."""
+
+
+class Operator:
+    """``typed``: the commands so far. ``last``: the last advice."""
+
+    def __init__(self, world: AttendedWorld, terminal: Terminal) -> None:
+        self._world, self._terminal = world, terminal
+        self.typed: list[str] = []
+        self.last = "no message came"
+        self._next_look = 0.0
+        self._is_typing = False
+        self._told: tuple[object, str | None] = (None, None)
+        publish = world.aws.operations["sns"]["publish"]
+
+        def paged(**given: Any) -> Any:
+            if not given["Subject"].partition(": ")[2].startswith(_GOOD_NEWS):
+                advice = re.search(r"Next: (.*?)\.(\s|$)", " ".join(given["Message"].split()))
+                self._told = self._state(), advice and command_in(advice[1])
+                self._look_after(REACTS_SECONDS)
+            return publish(**given)
+
+        world.aws.operations["sns"]["publish"] = paged
+
+    @property
+    def is_busy(self) -> bool:
+        return self._is_typing or bool(self._next_look)
+
+    def _state(self) -> object:
+        world = self._world
+        return world.service.version, world.aws.tables.items["state"], len(self.typed)
+
+    def _look_after(self, seconds: float) -> None:
+        hub = self._world.hub
+        if not self._next_look or hub.now + seconds < self._next_look:
+            at = self._next_look = hub.now + seconds
+            hub.after(seconds, lambda: self._next_look == at and hub.spawn(self._look, _raise))
+
+    def _look(self) -> None:
+        self._next_look = 0.0
+        if self._is_typing:
+            self._look_after(REACTS_SECONDS)
+            return
+        self._is_typing = True
+        acted = self._act()
+        self._is_typing = False
+        if acted or not self._world.is_whole():
+            self._look_after(REACTS_SECONDS if acted else _WAITS_SECONDS)
+
+    def _act(self) -> bool:
+        """Returns whether to look again soon."""
+        world = self._world
+        if (shown := self._type("status --output json")) is None:
+            return True
+        status = json.loads(shown)
+        self.last, command = status["next"], status["nextCommand"]
+        state, told = self._told
+        if _changes(told) and state == self._state() and command != told and not world.is_flaky:
+            world.watcher.say("views", f"the message says `{told}`, and status: {self.last}")
+        if _changes(command):
+            line = command.removeprefix("quorumshift ")
+            self.typed.append(line)
+            if line.startswith(("unlock", "resume")):
+                world.watcher.is_overruled = line.startswith("unlock")
+            self._type(f"{line} {_OPTIONS[line.split()[0]]}")
+            return True
+        if re.search("deploy a (fix|good version)", self.last) and not world.is_whole():
+            self.typed.append("a fix")
+            world.update_all(world.register(f"fix {len(self.typed)}"))
+            return True
+        return False
+
+    def _type(self, line: str) -> str | None:
+        """Returns its output; ``None``: it has failed, which only a fault of AWS excuses."""
+        world = self._world
+        began, first = world.hub.now - world.began, len(world.calls.made)
+        code, out, err = self._terminal.typed(line)
+        now, outages = world.hub.now - world.began, (one for one in world.schedule if one.api)
+        struck = any(call.fault for call in world.calls.made[first:]) or any(
+            one.at <= now and began <= one.at + one.seconds for one in outages
+        )
+        if code and not struck:
+            world.watcher.say("refused", f"`{line}` has ended with {code}: {err[-400:]}")
+        return None if code else out
+
+
+def _changes(command: str | None) -> bool:
+    return bool(command) and command.split()[1] in _OPTIONS
+
+
+def _raise(process: Any) -> None:
+    if process.error:
+        raise process.error

@@ -1,0 +1,87 @@
+"""Never worse than no guard. ``make soak ARGS='--engine attended'`` runs more of these days."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorumshift.guard import loop
+from quorumshift.guard.decisions import advice, decision, verdict
+from quorumshift.guard.decisions.nodes import _Cluster
+from quorumshift.guard.views import commands
+from tests.crash.campaign import tally_of_seeds
+from tests.crash.faults import read
+from tests.crash.rolling.attended import ATTENDED_ENGINES, AttendedWorld
+from tests.crash.rolling.world import KINDS
+
+PARTS, SEEDS = 2, 30
+EXCUSED = {}
+"""The seeds that are worse than their day without a guard by an exception, and why."""
+
+
+def day(engine, faults, size=3):
+    world = AttendedWorld(read(faults, KINDS), size, engine=f"rolling:{engine},attended")
+    return world, world.run()
+
+
+@pytest.mark.parametrize(
+    ("engine", "faults", "typed"),
+    [
+        ("static,outside", "late@60 hang@0#2", []),
+        ("static,outside", "late@60 hang@0#3", ["unlock node-1 node-2 node-3", "resume"]),
+    ],
+)
+def test_a_fix_gets_in(engine, faults, typed):
+    world, ran = day(engine, faults)
+    assert (ran.wrong, ran.forced, world.operator.typed) == ((), "", typed)
+    assert world.has_good_version()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("part", range(PARTS))
+def test_sick_days_end_no_worse_than_without_a_guard(part):
+    seeds = range(part * SEEDS, (part + 1) * SEEDS)
+    found = tally_of_seeds(seeds, ATTENDED_ENGINES)
+    assert not found.wrong, "\n".join(found.wrong)
+    assert dict(found.forced) == {seed: why for seed, why in EXCUSED.items() if seed in seeds}
+
+
+def _always(text):
+    return [(module, "next_step", lambda *_: text) for module in (commands, loop)]
+
+
+PLANTED = {
+    "the locks keep the fix out, and nobody is told": (
+        ("static,outside", "hang@0#2", "longer"),
+        [(decision, "rescue", lambda *_: None), (loop, "next_step", lambda *_: "")],
+    ),
+    "a missed reply condemns the version": (
+        ("static,outside", "flaky@0#1", "undeployed"),
+        [(verdict, "MOST_SETBACKS", 0)],
+    ),
+    "a rollback gives a converted volume to the old version": (
+        ("static,outside,one-way", "bad:alarm@0", "data"),
+        [("quorumshift.guard.decisions.life.why_no_way_back", lambda *_: "")],
+    ),
+    "the advice refuses": (
+        ("static,outside", "hang@0#3", "refused"),
+        _always("run `quorumshift unlock node-9`"),
+    ),
+    "the advice does not help": (
+        ("static,outside", "hang@0#1", "sick"),
+        [(_Cluster, "victim", None), (advice, "hung", lambda *_: [])],
+    ),
+    "a message and status differ": (
+        ("static,outside", "hang@0#3", "views"),
+        [(commands, "next_step", lambda *_: "run `quorumshift unlock --all`")],
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", PLANTED)
+def test_a_planted_bug_is_found(bug, monkeypatch):
+    (engine, faults, kind), planted = PLANTED[bug]
+    monkeypatch.setattr("tests.crash.rolling.attended.DAY_SECONDS", 1500.0)
+    for one in planted:
+        monkeypatch.setattr(*one)
+    assert kind in day(engine, faults)[1].kinds

@@ -1,0 +1,125 @@
+"""The next step, which messages and ``status`` share; the gaps; and when they are repeated."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
+from quorumshift.guard.decisions import reminders
+from quorumshift.guard.decisions.advice import next_step, with_advice
+from quorumshift.guard.decisions.gaps import gaps_of
+from quorumshift.guard.decisions.identity import Identity, outsiders, sparing
+from quorumshift.guard.decisions.record import Status
+from quorumshift.guard.decisions.unlocking import Unlock
+from quorumshift.guard.decisions.watch import Watch
+from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation
+from tests.guard.test_decision import BEGUN, MANAGED, OLD, ONE, STATIC, three, turned
+from tests.guard.test_outage import DECLARED, SAID, TWO
+
+LOCAL = {"cluster": {"membership": Membership.LOCAL}}
+UNLOCK = {"unlock": Unlock(0, 2000, {})}
+HELD = {"status": Status.HELD, "held_at": ("new1",) * 3, "bad": ("new1",)}
+STARTS = {**DOWN, **UNLOCKED}
+LATE = Watch("r-1", 2000, failure="it hangs")
+
+
+def advice(text, known=None, limits=STATIC, state=None, **keys):
+    seen = observation(text, known, **{"desired": 1} | keys)
+    return next_step(replace(seen, state=replace(seen.state, **state or {})), limits)
+
+
+@pytest.mark.parametrize(
+    ("text", "known", "keys", "said"),
+    [
+        (OLD, None, {}, ""),
+        (BEGUN, three(), TWO, "`quorumshift unlock s1 s2`"),
+        (BEGUN, three(**HELD), TWO, "`quorumshift unlock s1 s2`"),
+        (BEGUN, three(**HELD, ended_by=EndedBy.CHECK), SAID, ""),
+        (OLD, None, {"n1": DOWN}, "`quorumshift replace s1`"),
+        (OLD, None, {"n1": DOWN, **DECLARED}, "`quorumshift replace s1`"),
+        (OLD, None, SAID, "`quorumshift replace s1`"),
+        ("good0 | good0 | new1 > good2", turned(), {"n1": DOWN}, "`quorumshift replace s1`"),
+        (OLD, None, {"n1": STARTS}, ""),
+        (OLD, None, {"n1": DOWN, **LOCAL}, ""),
+        (ONE, three(), {"n1": DOWN}, ""),  # the guard replaces it
+        (ONE, three(), {"n2": DOWN}, ""),  # the guard judges it
+        (OLD, None, TWO, "`quorumshift doctor`"),
+        (OLD, None, {**SAID, "n1": STARTS, "n2": STARTS}, "s2. If they are broken, deploy a fix"),
+        ("new1 | new1 | new1", three(), SAID, "read the logs of s1 and s2"),
+        ("good0 | > good0 | > good0", None, {}, "why s1 and s2 cannot start"),
+        (OLD, None, {"state": UNLOCK}, "`quorumshift resume`"),
+        (OLD, None, {"state": UNLOCK, **TWO}, "`quorumshift resume`"),
+        (OLD, None, {"state": UNLOCK, "n1": STARTS, "n2": DOWN}, "wait for the new tasks"),
+        ("good0 | > good0 | > good0", None, {"state": UNLOCK}, "wait for the new tasks"),
+        (OLD, None, {"state": {"watch": LATE}, "n1": DOWN}, "`quorumshift rollback`"),
+        (OLD, None, {"state": {"watch": replace(LATE, irreversible=True)}}, "a fixed version"),
+        (ONE, three(), {"state": {"watch": LATE}}, ""),
+        (OLD, None, {"state": {"watch": Watch("r-1", 2000)}}, ""),
+    ],
+)
+def test_the_next_step_for_static_nodes(text, known, keys, said):
+    found = advice(text, known, **keys)
+    assert (said in found, bool(found), "`" in found) == (True, bool(said), "`" in said), found
+
+
+def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():
+    def managed(limits=MANAGED, **keys):
+        return advice("good0 good0 good0", None, limits, desired=3, **keys)
+
+    assert "`quorumshift replace 1`" in managed(n1=DOWN)
+    assert "find out why n1 and n2 do not answer" in managed(**SAID, **LOCAL)
+    assert "by hand" in managed(n1=DEAD, n2=DEAD, **LOCAL)
+    recovers = replace(MANAGED, recovers=True)
+    assert "`quorumshift recover`" in managed(recovers, n1=DEAD, n2=DEAD, **LOCAL)
+    assert "`quorumshift doctor`" in managed(n0=DOWN, **TWO)
+    assert managed(n0=DOWN, **TWO, cluster={"unsupported": ("It is odd.",)}) == managed() == ""
+
+
+def test_a_lost_quorum_gets_the_guards_advice():
+    lost, other = Gap(QUORUM_LOST, "", "recover"), Gap("no-slots", "", "remove it")
+    assert (with_advice(lost, "wait").fix, with_advice(other, "wait")) == ("wait", other)
+    assert "read the nodes' logs" in with_advice(lost, "").fix
+    (gap,) = gaps_of(observation(OLD, desired=1, **SAID, **LOCAL), STATIC)
+    assert "`quorumshift replace s1`" in gap.fix
+
+
+@pytest.mark.parametrize("desired", [0, 1])
+def test_a_cluster_without_tasks_is_told_of_the_key(desired):
+    (gap,) = gaps_of(observation("good0 good0 good0", desired=desired), MANAGED)
+    assert ("may_scale_to_zero" in gap.fix) == (not desired)
+
+
+def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
+    def outside(text=OLD, known=(), *, managed=True, address="far", **fields):
+        seen = observation(text, desired=1)
+        cluster = seen.facts.observation
+        other = replace(cluster.nodes[0], **DEAD | {"address": address, "raft_id": "9"} | fields)
+        cluster = replace(cluster, nodes=(*cluster.nodes, other))
+        return outsiders(cluster, Identity(members=known), seen.services, managed=managed)
+
+    answers = observation(OLD).facts.observation.nodes[0].report
+    assert outside() == outside(managed=False) == outside(known=("9",), report=answers) == ("far",)
+    assert outside(known=("9",)) == outside(stopping=True) == outside("good0 good0 good0") == ()
+    assert outside("good0 | good0 | good0 good0:failed", address="n3") == ()
+    assert (
+        outside(address="n2 (member 9)") == outside("good0 | good0 | > good0", managed=False) == ()
+    )
+    seen = replace(observation(OLD, desired=1), outsiders=("far",))
+    (gap,) = gaps_of(seen, STATIC)
+    assert ("far" in gap.cause, "cluster.services" in gap.fix) == (True, True)
+    cluster = seen.facts.observation
+    assert ("far" in sparing(cluster, ["far"]).unknown[0], sparing(cluster, [])) == (True, cluster)
+
+
+def test_a_lasting_trouble_is_repeated_at_growing_intervals():
+    told, hours = (), []
+    for now in range(0, 72 * 3600, 600):
+        due = reminders.due(told := reminders.lasting(told, ["down"], now), ["down"], now)
+        told, hours = reminders.after_telling(told, due, now), hours + [now / 3600] * len(due)
+    assert hours == [0, 1, 5, 21, 45, 69]
+    assert reminders.due(told, ["down", "other"], now) == ["other"]
+    assert reminders.lasting(told, [], 70 * 3600 - 1) == told
+    assert reminders.lasting(told, [], 70 * 3600) == ()
+    assert reminders.interval(0) == 3600

@@ -1,0 +1,211 @@
+"""An outage: what it is, whom it releases without a quorum, and whom it blames."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rules import Phase
+from quorumshift.guard.decisions.memory import WAIT, Bake, DoneStep, Loading, Trouble
+from quorumshift.guard.decisions.outage import Outage, outage, rescue
+from quorumshift.guard.decisions.unlocking import Unlock
+from tests.guard.observations import DOWN, LATER, UNLOCKED, observation, says
+from tests.guard.situations import services
+from tests.guard.test_decision import BAKES, BEGUN, MANAGED, ONE, decided, three, turned
+
+WAITS = "good0 > new1 | good0 > new1 | good0"
+DECLARED = {"cluster": {"membership": Membership.DECLARED}}
+TWO = {"n1": DOWN, "n2": DOWN}
+ALONE = says(leader=None)
+SAID = {"n0": ALONE, **TWO}
+"""Two do not answer, and the third has no leader."""
+STALLED = dict.fromkeys(("n0", "n1", "n2"), ALONE)
+LASTS = {"down_since": 970.0, "blameless": True}
+
+
+def found(text=WAITS, **keys):
+    seen = observation(text, **keys)
+    return outage(seen.facts.observation, seen.tasks)
+
+
+def test_an_outage_is_when_no_majority_answers():
+    assert found(n1=DOWN) is found(n1=DOWN, n2=says(complaint="lags")) is None
+    assert found(**TWO) == Outage(("s1", "s2"), (), ("s1",), leaderless=False)
+    assert found(**SAID).leaderless
+    assert found("good0 | > good0 | > good0") == Outage((), ("s1", "s2"), (), leaderless=True)
+    assert not found("good0 | good0 | > good0", n1=DOWN).leaderless
+    assert found(**TWO, cluster={"unsupported": ("It is odd.",)}) is None
+    assert outage(observation("good0:failed").facts.observation, []) is None
+    assert (found(BEGUN, **TWO).of_old_nodes, found(BEGUN, **STALLED).of_old_nodes) == (True, False)
+
+
+def test_or_nobody_leads():
+    assert found(n0=ALONE, n1=ALONE) is None
+    assert found(**STALLED) == Outage(("s0", "s1", "s2"), (), ("s0", "s1"), leaderless=True)
+    assert found(n0=ALONE, n1=ALONE, n2=DOWN).mute == ("s2",)
+
+
+def test_or_two_declared_nodes_are_not_ready():
+    five = " | ".join(["good0"] * 5)
+    assert found(five, **TWO) is found(five, n1=DOWN, **DECLARED) is None
+    assert found(**STALLED, **DECLARED) is None
+    down = found(five, n1=DOWN, n2=says(complaint="starts", leader=None), **DECLARED)
+    assert down == Outage(("s1", "s2"), (), (), leaderless=False)
+    assert not found("good0 | > good0 | > good0", **DECLARED).leaderless
+
+
+def test_what_is_unlocked_or_bad_keeps_no_deployment_waiting():
+    seen = observation(WAITS, **TWO)
+    bad = [replace(one, may_retire=False) for one in seen.tasks]
+    for each in (Unlock(0, 1, {"s1": ()}).marking(seen.tasks), bad):
+        assert outage(seen.facts.observation, each).waiting == ()
+
+
+def test_it_says_what_is_down_with_ecss_own_reason():
+    events = [{"message": "(service s1) was unable to place a task."}, {"message": "It is steady."}]
+    plain = services("good0 | good0")
+    listed = [replace(one, described={**one.described, "events": events}) for one in plain]
+    down = Outage(("s2",), ("s0", "s1"), (), leaderless=True)
+    assert down.text(listed) == (
+        "s2 does not report healthy, and ECS runs no task of s0 and s1. ECS says: (service s1) was "
+        "unable to place a task."
+    )
+    assert "says" not in down.text(plain)
+    assert found(**TWO).text() == "s1 and s2 do not report healthy."
+
+
+def released(text=BEGUN, known=None, *, memory=LASTS, **keys):
+    step = decided(text, known, memory=memory, **keys).move.step
+    return step.address if step and step.kind is StepKind.RELEASE else None
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "node"),
+    [
+        (BEGUN, SAID, "n1"),
+        (BEGUN, STALLED, "n0"),
+        ("good0 > new1 | good0 > new1 | good0:sick > new1", {"n0": DOWN, **TWO}, "n2"),
+        (ONE, {"n0": DOWN, "n1": DOWN, "n2": ALONE}, "n0"),
+        (BEGUN, {**SAID, "n1": {**DOWN, "foreign_until": LATER}}, "n2"),
+        # Only we say so.
+        (BEGUN, TWO, None),
+        (BEGUN, {"n0": DOWN, **TWO}, None),
+        # The deployment has no successor for them, and the one that answers is not the cause.
+        ("good0 > new1 | good0 | good0", SAID, None),
+        # The last one is still being replaced.
+        (BEGUN, {**SAID, "n1": {**DOWN, **UNLOCKED}}, None),
+        ("good0 > new1 | good0 > new1 | > new1", {"n0": ALONE, "n1": DOWN}, None),
+        (ONE, SAID, None),
+        # A majority has the version, and that has not helped.
+        ("good0 > new1 | new1 | new1", STALLED, None),
+    ],
+)
+def test_a_node_that_is_known_to_be_broken_is_released_for_a_fix(text, keys, node):
+    assert released(text, **keys) == node
+
+
+def test_but_only_in_a_lasting_outage_that_is_not_the_versions_and_with_nobody_against_it():
+    assert released(memory={**LASTS, "down_since": 971.0}, **SAID) is None
+    assert released(ONE, memory={"down_since": 900.0}, **STALLED) is None
+    assert released(ONE, memory={"down_since": 900.0, "blameless": True}, **STALLED) == "n0"
+    assert released(known=three(paused="kim"), **SAID) is None
+    assert released(known=three(bad=("new1",)), **SAID) is None
+    assert released(known=three(unfit="It is odd."), **SAID) is None
+    assert released(limits=MANAGED, **SAID) is None
+    for at, node in ((971.0, None), (970.0, "n1")):
+        last = (DoneStep(at, StepKind.RELEASE, "n2", ""),)
+        assert released(poll={"steps": last}, **SAID) == node
+
+
+def test_a_rollback_releases_the_broken_nodes_of_the_bad_version():
+    text = "good0 | new1 > good2 | new1 > good2"
+    assert released(text, turned(), memory={"down_since": 900.0}, **SAID) == "n1"
+
+
+@pytest.mark.parametrize("which", ["old", "new"])
+def test_no_node_is_released_whose_data_would_end_with_it(which):
+    seen = observation(BEGUN, desired=1, **SAID)
+
+    def without_volume(service):
+        if which == "new":
+            return replace(service, planned=replace(service.planned, keeps_data=False))
+        (task,) = service.tasks
+        task = replace(task, version=replace(task.version, keeps_data=False))
+        return replace(service, tasks=(task,))
+
+    cluster = seen.facts.observation
+    assert rescue(cluster, seen.services, seen.tasks, ())
+    assert not rescue(cluster, [*map(without_volume, seen.services)], seen.tasks, ())
+
+
+def test_an_outage_of_the_old_nodes_counts_not_against_the_new_one():
+    new = "s2/new1/0"
+    memory = {
+        "voted": {new: 900.0},
+        "missed": (new,),
+        "troubles": {new: Trouble(59.5, 9, 999.0)},
+        "bake": Bake(new, 900.0, 7, setbacks=1),
+        "elections": (990.0, 995.0, 998.0),
+    }
+    old = decided(ONE, limits=BAKES, memory=memory, n0=DOWN, n1=DOWN, n2=ALONE).poll.memory
+    assert (old.blameless, old.fault, old.bake) == (True, None, None)
+    own = decided(ONE, limits=BAKES, memory=memory, **STALLED).poll.memory
+    assert (own.blameless, own.fault.error) == (False, "VoterUnhealthy")
+    assert decided(BEGUN, **STALLED).poll.memory.blameless
+    assert not decided(BEGUN, memory={"blameless": True}).poll.memory.blameless
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "waits"),
+    [
+        (BEGUN, TWO, True),
+        (ONE, {"n0": DOWN, **TWO}, True),
+        (ONE, {"n0": DOWN, "n1": DOWN}, True),
+        (ONE, TWO, False),  # its own node does not answer either
+        ("new1 | new1 | new1", TWO, False),
+    ],
+)
+def test_what_only_our_locks_keep_out_waits_and_is_held_at_its_deadline(text, keys, waits):
+    def error(deadline):
+        memory = {**LASTS, "progress_at": 0.0}
+        fault = decided(text, memory=memory, poll={"deadline": deadline}, **keys).poll.memory.fault
+        return fault and fault.error
+
+    expected = [None, "DeploymentHeld"] if waits else ["NodeNotReplaced"] * 2
+    assert [error(3600), error(60)] == expected
+
+
+def test_a_deployment_ends_beside_a_node_that_hangs_and_is_none_of_its_own():
+    text, known = "new1 | good0 | good0", three("new1 - -")
+    before = {"inherited": ("s0/new1/0", "s1/good0/0", "s2/good0/0")}
+
+    def phase(memory=before, **keys):
+        return decided(text, known, memory=memory, **keys).poll.phase
+
+    assert phase(n1=DOWN) is Phase.DEPLOYED
+    assert phase({**before, "steady_since": 941.0}, n1=DOWN) is Phase.REPLACING
+    assert phase({"inherited": ()}, n1=DOWN) is Phase.REPLACING
+    assert phase(n1={**DOWN, **UNLOCKED}) is phase(n1=says(complaint="lags")) is Phase.REPLACING
+    assert phase(n0=DOWN, leader="n1") is phase(**TWO) is Phase.REPLACING
+    assert decided(text, known).poll.memory.inherited == before["inherited"]
+
+
+@pytest.mark.parametrize(
+    ("node", "applied", "waits"),
+    [
+        (says(complaint="lags", applied_index=50), 49, True),
+        ({**DOWN, "ready": False}, 49, True),
+        (says(complaint="lags", applied_index=50), 50, False),
+        (DOWN, 49, False),
+    ],
+)
+def test_a_node_that_still_loads_is_not_stopped_to_load_again(node, applied, waits):
+    def fault(deadline=3600, **more):
+        memory = {"progress_at": 0.0, "applied": {"s2/new1/0": applied}, **more}
+        found = decided(ONE, memory=memory, poll={"deadline": deadline}, n2=node).poll
+        return found.memory.fault.error if found.memory.fault else found.meaning
+
+    assert [fault(), fault(60)] == ([WAIT, "DeploymentHeld"] if waits else ["NodeNotReplaced"] * 2)
+    assert fault(loading=Loading("n2", 881.0)) == WAIT
+    assert (fault(loading=Loading("n2", 880.0)) == WAIT) is waits
