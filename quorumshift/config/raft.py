@@ -82,7 +82,8 @@ class Raft:
     secret: str = key("", **OPTIONAL_SECRET)
     """JSON with any of ``ca``, ``certificate`` and ``key`` (PEM, no passphrase); ``username`` and
     ``password`` (etcd: role ``root``); ``token`` (bearer). Without ``ca``, the system's
-    authorities are trusted. You create the secret; it is read again every five minutes."""
+    authorities are trusted. You create the secret; it is read again every five minutes. Its
+    version ``AWSPREVIOUS`` is tried too, except for the client certificate."""
     http: Mapping[str, str] = key({})
     """Maps an existing admin API for the server kind ``http`` (docs/your-own-raft.md)."""
     waits_with: str = key(

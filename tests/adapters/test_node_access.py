@@ -40,3 +40,21 @@ def test_a_key_with_a_passphrase_is_refused_and_nobody_is_asked() -> None:
     known = NodeCredentials(certificate=ours.cert_chain_pems[0].bytes().decode(), key=key.decode())
     with pytest.raises(MissingResource, match="no passphrase"):
         Access(lambda: known, tls=True).refresh()
+
+
+def test_a_rotation_is_read_at_once_when_it_is_expected():
+    versions = [NodeCredentials(token="old")]
+    access = Access(lambda: versions[-1])
+    access.refresh()
+    versions.append(NodeCredentials(token="new", previous=versions[0]))
+    access.refresh()
+    assert (access.security.token, access.security.old_token) == ("Bearer old", "")
+    access.expect_rotation()
+    access.refresh()
+    assert (access.security.token, access.security.old_token) == ("Bearer new", "Bearer old")
+
+
+def test_a_previous_authority_that_cannot_be_read_is_left_out():
+    new, old = (trustme.CA().cert_pem.bytes().decode() for _ in range(2))
+    each = (NodeCredentials(ca=new, previous=NodeCredentials(ca=one)) for one in (old, "junk"))
+    assert [len(context(one).get_ca_certs()) for one in each] == [2, 1]

@@ -72,6 +72,17 @@ def test_updating_all_services_at_once_costs_the_quorum_only_without_the_guard()
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("arguments", ["--baseline", "--service zookeeper"])
+def test_a_fix_gets_in_while_most_nodes_hang(arguments):
+    code, found = rehearse(f"{PER_NODE} {OUTSIDE} --fault hung-majority {arguments}")
+    for result in found.values() if "baseline" in found else [found]:
+        assert (code, result["outcome"], result["versionServed"]) == (0, "Deployed", "2"), result
+        assert (result["writes"]["lost"], result["quorum"]["lostSeconds"] > 0) == (0, True)
+        assert result["writes"]["acknowledged"] > 10
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -6,7 +6,9 @@ import json
 import traceback
 from typing import Any
 
+import boto3
 import pytest
+from moto import mock_aws
 
 from quorumshift.adapters.access import NodeCredentials
 from quorumshift.adapters.aws.secrets import NodeSecret
@@ -44,3 +46,16 @@ def test_what_cannot_be_used_is_named_and_not_quoted(written: Any, said: str) ->
     with pytest.raises(MissingResource, match=f"the nodes' secret etcd {said}") as caught:
         read(written)
     assert "hunter2" not in "".join(traceback.format_exception(caught.value))
+
+
+@pytest.mark.parametrize("before", [USER, {"user": "unusable"}, None])
+def test_the_previous_version_comes_along_if_it_can_be_used(before):
+    with mock_aws():
+        client = boto3.client("secretsmanager", region_name="us-east-1")
+        client.create_secret(Name="etcd", SecretString=json.dumps(before or PAIR))
+        if before:
+            client.put_secret_value(SecretId="etcd", SecretString=json.dumps(PAIR))
+        found = NodeSecret(client, "etcd")()
+    previous = NodeCredentials(**USER) if before == USER else None
+    assert found == NodeCredentials(**PAIR, previous=previous)
+    assert "hunter2" not in repr(found)

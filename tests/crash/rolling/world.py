@@ -6,7 +6,8 @@ configured), ``stingy`` (ECS renews no lock of an outdated task), ``declared`` (
 known only by a declaration), ``early`` (it then says "ready" at once), ``tagged`` (revisions name
 one tag, which each build moves), ``forced`` (the same, and no revision is registered), ``anew``
 (ECS's own rollback keeps no task, and resolves the tag again) and ``one-way`` (the new version
-converts its volume, and the file says so). All else is as in a file that ``init`` writes."""
+converts its volume, and the file says so). ``sleeps``: ``may_scale_to_zero = true``. All else is as
+in a file that ``init`` writes."""
 
 from __future__ import annotations
 
@@ -272,6 +273,7 @@ class RollingWorld(World):
             node_bake_seconds=0 if "unbaked" in self._how else SERVICE.node_bake_seconds,
             roll_back_others=None if "older" in self._how else "hold" not in self._how,
             replace_due_nodes="passive" not in self._how,
+            may_scale_to_zero="sleeps" in self._how,
             approve=("before-traffic",) * ("asks" in self._how),
             irreversible="one-way" in self._how,
             listener="",

@@ -16,6 +16,7 @@ from quorumshift.domain.recovery.bootstrap import (
     BootstrapState,
     TaskStatus,
     decide,
+    emptied,
     name_nodes,
     plan_bootstrap,
 )
@@ -83,3 +84,14 @@ def test_an_empty_cluster_is_the_last_resort(record, tasks, has_snapshot, decisi
     plan = plan_bootstrap(found, record, SEEN, tasks, has_snapshot=has_snapshot)
     assert plan.decision is decision
     assert plan.way == ("bootstrap-4" if decision is RecoveryDecision.BOOTSTRAP else "")
+
+
+def test_a_cluster_that_was_scaled_to_zero_is_bootstrapped_anew_and_not_at_once_overdue():
+    record, later = emptied(RUNNING, 5), replace(SEEN, at=9000)
+    assert (record.version, record.state, record.since) == (4, BootstrapState.WAITING, 5)
+    assert emptied(record, 6) is emptied(None, 6) is None
+    asleep = decide(record, replace(later, nodes=(), desired=0), {})
+    assert (asleep.write, asleep.alert) == (None, "")
+    starting = decide(record, later, dict.fromkeys("abc"))
+    assert starting.write == BootstrapRecord(5, BootstrapState.WAITING, 9000)
+    assert decide(record, later, FRESH).write.state is BootstrapState.NAMED

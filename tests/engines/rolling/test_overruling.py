@@ -12,17 +12,11 @@ from tests.engines.rolling.terminal import terminal
 OLD, NEW = ["11"] * 3, ["12"] * 3
 
 
-def read_volumes(raft):
-    """A static node has its log also if no leader is left to send it."""
-    for one in raft.voters() if raft.has_quorum() and not raft.leader else ():
-        one.applied = len(raft.log) if one.up else one.applied
-
-
 @pytest.fixture
 def cluster(tmp_path):
     """The judge takes a voter without a lock for a defect, which here the operator wants."""
     with terminal("static,outside", tmp_path) as at:
-        at.world.hub.looks = lambda: read_volumes(at.world.cluster)
+        at.world.hub.looks = lambda: None
         yield at
         at.world.watcher.wrong.clear()
 
@@ -48,11 +42,13 @@ def advised(text):
 
 
 def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
-    hang(cluster, "node-1", "node-2")
+    """No node says that the others are down, so the guard releases none by itself."""
+    hang(cluster, "node-1", "node-2", "node-3")
     cluster.somebody_deploys()
     cluster.wait(120)
     command = advised(cluster.message("waits for nodes that are down"))
-    assert command == advised(cluster.json(0, "status")["next"]) == "unlock node-1 node-2"
+    assert command == advised(cluster.json(0, "status")["next"]) == "unlock node-1 node-2 node-3"
+    command = command.removesuffix(" node-3")
     cluster.wait(1000)  # longer than a node may take
     assert (cluster.revisions(), cluster.world.first.status) == (OLD, "RUNNING")
 
@@ -79,7 +75,8 @@ def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
 
 
 def test_all_nodes_may_restart_together(cluster):
-    assert "No deployment waits" in cluster.run(0, "unlock --all --for 20m --yes")
+    said = cluster.run(0, "unlock --all --for 20m --yes")
+    assert ("No deployment waits" in said, "volumes that outlive" in said) == (True, True)
     cluster.wait(30)
     assert locked(cluster) == []
     cluster.somebody_deploys()

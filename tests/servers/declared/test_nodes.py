@@ -139,6 +139,13 @@ def test_the_secret_is_sent(node, known, header):
     assert node.asked[0][3] == header
 
 
+@pytest.mark.parametrize(("path", "sent"), [("/ready", 1), ("/secret", 2)])
+def test_its_previous_version_is_sent_only_after_a_refusal(node, path, sent):
+    known = NodeCredentials("", "", "", "a", "b", previous=NodeCredentials("", "", "", "a", "c"))
+    client(node, lambda: known, ready=path).observe([node.address])
+    assert [one[3] for one in node.asked] == ["Basic YTpi", "Basic YTpj"][:sent]
+
+
 @pytest.mark.seam("declared")
 def test_drain_goes_to_its_node_and_done_to_the_first_that_takes_it(node):
     keys = {"drain": 'PUT /ready {"at": "{address}"}', "done": "POST /empty"}

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import trustme
 
 from quorumshift.adapters import http as json_http
 from quorumshift.adapters.access import Access, NodeCredentials
@@ -215,3 +216,13 @@ def test_certificates_that_are_none_are_told_and_not_quoted() -> None:
     (limit,) = EtcdRaft(client).observe(["127.0.0.1"]).unsupported
     assert "the certificates in the nodes' secret (raft.secret) cannot be used" in limit
     assert "hunter2" not in limit
+
+
+@pytest.mark.slow
+def test_the_secrets_previous_version_works_until_the_nodes_are_rotated(secured_etcd):
+    old = credentials(secured_etcd, **ROOT_USER)
+    new = replace(old, ca=trustme.CA().cert_pem.bytes().decode(), password="hunter2")
+    assert seen_by(secured_etcd, new).unsupported
+    view = seen_by(secured_etcd, replace(new, previous=old))
+    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
+    assert len(view.reports) == len(secured_etcd.voters)

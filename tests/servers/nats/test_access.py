@@ -43,6 +43,9 @@ def test_what_is_wrong_with_user_or_certificates_is_said(start, release):
         with pytest.raises(ChangeRefused):
             raft.remove(ids(before)[bench.voters[0]], bench.voters)
 
+    for known in (replace(good, password="hunter2", previous=good), replace(good, previous=good)):
+        rotating = adapter(known).observe(bench.voters)
+        assert (rotating.unsupported, len(rotating.reports)) == ((), len(bench.voters))
     after = adapter(replace(good, username="reader"), managed=False).observe(bench.voters)
     assert after.membership is Membership.CONFIRMED
     assert (leader(after), ids(after)) == (leader(before), ids(before))  # the probes did nothing

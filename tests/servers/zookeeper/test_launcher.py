@@ -119,7 +119,9 @@ def test_tls_and_a_user_who_may_only_write_the_member_list(tasks):
     ]
     with root.session(via[0], Deadline(30)) as session:
         session.call(SetACL("/zookeeper/config", acl, -1))
-    ours.remove(join(ours, new, via), via)
+    previous = NodeCredentials(username="quorumshift", password=password)
+    rotating = ZooKeeperRaft(client("quorumshift", "not known there yet", "", previous))
+    rotating.remove(join(ours, new, via), via)
     assert not any(password in tasks.log(at).read_text() for at in tasks.tasks)
 
 

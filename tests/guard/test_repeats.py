@@ -1,0 +1,54 @@
+"""The same bad version, again and again."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.guard.decisions.life import advance
+from quorumshift.guard.decisions.record import Status
+from quorumshift.guard.decisions.repeats import Rejected, counted
+from quorumshift.guard.decisions.state import State
+from tests.guard.situations import each, follow, record, situation, version
+from tests.guard.test_decision import BEGUN, decided, three
+
+BAD = {"status": Status.ROLLING_BACK, "ended_by": EndedBy.CHECK, "foreign": True, "tried": "new1"}
+ONCE = Rejected(each(version, "new1"), "r-0")
+
+
+@pytest.mark.parametrize(
+    ("known", "fields", "tries"),
+    [
+        (None, {}, 1),
+        (ONCE, {}, 2),
+        (ONCE, {"status": Status.ROLLED_BACK, "ended_by": EndedBy.ENGINE}, 2),
+        (replace(ONCE, last="r-1"), {}, 1),
+        (replace(ONCE, tries=5), {"tried": "fix1"}, 1),
+        (replace(ONCE, tries=5), {"tried": "- new1"}, 1),
+        (ONCE, {"status": Status.SUCCEEDED}, 1),
+        (ONCE, {"status": Status.SUCCEEDED, "bakes": True}, 0),
+        (None, {"status": Status.HELD}, 0),
+        (None, {"ended_by": EndedBy.REQUEST}, 0),
+        (None, {"foreign": False}, 0),
+        (None, {"tried": ""}, 0),
+    ],
+)
+def test_each_rollback_of_somebody_elses_bad_version_counts_once(known, fields, tries):
+    found = counted(known, record(**BAD | fields))
+    assert (found.tries if found else 0) == tries
+
+
+@pytest.mark.parametrize(
+    ("to", "tries", "automatic", "repeats"),
+    [("new", 2, True, 2), ("new", 1, True, 0), ("fix", 2, True, 0), ("new", 2, False, 0)],
+)
+def test_the_third_try_is_marked_unless_the_operator_asks(to, tries, automatic, repeats):
+    state = State(good=each(version, "good0"), rejected=replace(ONCE, tries=tries))
+    event = follow("third", to, automatic=automatic)
+    after = advance(state, event, situation(f"good0 > {to}3")).state
+    assert (after.record.repeats, bool(after.rejected)) == (repeats, automatic)
+
+
+def test_and_then_it_is_held_before_its_first_node():
+    found = decided(BEGUN, three(repeats=2))
+    assert (found.poll.meaning.error, found.move.step) == ("DeploymentHeld", None)
