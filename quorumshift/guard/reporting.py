@@ -98,7 +98,7 @@ class Reporter:
             self.alerter.report_unreconciled(seen.facts.observation, "")
             told = {QUORUM_LOST}
         elif not limits.managed and (was_down or not outage_of(seen, limits)):
-            told |= {QUORUM_LOST} if self.outage(seen) else set()
+            told |= {QUORUM_LOST, MEMBERSHIP_UNKNOWN} if self.outage(seen) else set()
         self._gaps({gap.code: gap for gap in gaps if gap.code not in told})
         self._health(seen)
         return seen, gaps

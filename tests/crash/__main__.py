@@ -78,7 +78,7 @@ def main() -> int:
     engines = _SEVERAL.get(given.engine, (given.engine,))
     if given.seed is not None:
         engine = engine_of(given.seed, engines)
-        return _one(seeded(given.seed, engine), given.size or size_of(given.seed), engine)
+        return _one(seeded(given.seed, engine), given.size or size_of(given.seed, engine), engine)
     return _all(given.schedules, given.first, given.jobs, engines)
 
 

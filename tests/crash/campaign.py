@@ -196,7 +196,8 @@ def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
     strike close together while the votes move: faults at any time hardly ever meet there. In one of
     thirteen, they do so while blue's users drain."""
     if engine.endswith(ATTENDED):
-        return sick_day(seed, seeded(seed, engine.removesuffix(ATTENDED)), size_of(seed))
+        usual = seeded(seed, engine.removesuffix(ATTENDED))
+        return sick_day(seed, usual, size_of(seed, engine))
     known = plain(engine=engine)
     if engine.startswith(ROLLING):
         first, last = _votes_move(size_of(seed), engine)
@@ -227,8 +228,10 @@ def _votes_move(size: int, engine: str) -> tuple[float, float]:
     return steps[0] - known.began, steps[-1] - known.began
 
 
-def size_of(seed: int) -> int:
-    """How many tasks the service has in the run of a seed."""
+def size_of(seed: int, engine: str = "") -> int:
+    """How many tasks the service has in the run of a seed. The commands take no even number."""
+    if engine.endswith(ATTENDED):
+        return 5 if seed % 5 == 0 else 3
     return 5 if seed % 7 == 0 else 4 if seed % 3 == 0 else 3
 
 
@@ -353,5 +356,5 @@ def tally_of_seeds(seeds: Iterable[int], engines: Sequence[str] = (CODEDEPLOY,))
     found = Tally()
     for seed in seeds:
         engine = engine_of(seed, engines)
-        found.add(seeded(seed, engine), size_of(seed), seed, engine=engine)
+        found.add(seeded(seed, engine), size_of(seed, engine), seed, engine=engine)
     return found

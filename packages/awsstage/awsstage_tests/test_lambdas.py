@@ -208,6 +208,34 @@ def test_time_is_up(world: World, functions: Functions) -> None:
     assert any(line.endswith("Task timed out after 1.00 seconds") for line in lines)
 
 
+STARVES = """
+import os, subprocess, sys, time
+
+def starves(event, context):
+    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
+    busy = "import time\\nend = time.monotonic() + 60\\nwhile time.monotonic() < end: pass"
+    rival = subprocess.Popen([sys.executable, "-c", busy])
+    os.nice(19)
+    while context.get_remaining_time_in_millis() > 0:
+        pass
+    used = time.thread_time()
+    while time.thread_time() < used + 0.01:
+        pass
+    rival.kill()
+    return "done"
+
+def spins(event, context):
+    while True:
+        pass
+"""
+
+
+def test_the_wait_for_a_busy_processor_does_not_count(world: World, functions: Functions) -> None:
+    names = functions(STARVES, "starves", "spins", timeout=1)
+    assert invoke(world, names["starves"])[0] == "done"
+    assert invoke(world, names["spins"])[0]["errorType"] == "Sandbox.Timedout"
+
+
 def test_the_process_ends(world: World, functions: Functions) -> None:
     names = functions(SOURCE, "dies", "leaves")
     for name in names.values():

@@ -43,6 +43,8 @@ LONGER_SECONDS = 300.0
 """For so much longer a guarded cluster may be without a quorum."""
 DAY_SECONDS = 2 * 3600.0
 """After the last fault."""
+_HOPELESS_SECONDS = 1500.0
+"""The same if the cluster cannot come back. A deployment has failed by then."""
 NO_EVENTS = "ECS's events were lost, so the guard came with its schedule"
 NO_AWS = "the locks held while AWS did not answer"
 SPOKEN_AGAINST = "an alarm, a person or a failure of a new node spoke against the version"
@@ -159,7 +161,8 @@ class AttendedWorld(_Day):
             yield
 
     def _is_over(self) -> bool:
-        if self.hub.now >= self.last_fault + DAY_SECONDS:
+        lasts = DAY_SECONDS if self.has_data() else _HOPELESS_SECONDS
+        if self.hub.now >= self.last_fault + lasts:
             return True
         return self.watcher.at_rest() and not self.operator.is_busy
 

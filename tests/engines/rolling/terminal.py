@@ -29,6 +29,7 @@ _CONFIGURATION = """
 format = 3
 [service]
 name = "sample"
+desired_count = {size}
 [raft]
 port = 2379
 {server}
@@ -92,7 +93,9 @@ class Terminal:
         server = f'dialect = "{world.settings.dialect}"\n'
         if world.server:
             server += tomli_w.dumps({"raft": {"declared": asdict(world.settings.raft_options)}})
-        text = _CONFIGURATION.format(alarm=ALARM, deployment=deployment, server=server)
+        text = _CONFIGURATION.format(
+            alarm=ALARM, deployment=deployment, server=server, size=world.size
+        )
         if services := list(world.settings.services):
             membership = world.settings.membership
             text += _PER_NODE.format(services=json.dumps(services), membership=membership)

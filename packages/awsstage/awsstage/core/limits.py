@@ -42,3 +42,30 @@ class Limit:
         before, self._polled = self._polled, self._clock()
         self._left -= min(self._polled - before, _LONGEST_GAP) * self._share()
         return self._left <= 0
+
+
+class ProcessLimit:
+    """So many real seconds of a process that has a processor of its own, as a function has. The
+    time that its main thread waits for one does not count. Poll it several times a second."""
+
+    def __init__(self, seconds: float, pid: int) -> None:
+        self._folder = Path("/proc", str(pid))
+        _, self._waited, _ = self._seen = self._read()
+        self._end = time.monotonic() + seconds
+
+    def is_over(self) -> bool:
+        """Whether none is left. The kernel counts a wait only when it has ended."""
+        before, self._seen = self._seen, self._read()
+        _, waited, wants_processor = self._seen
+        is_waiting = wants_processor and self._seen == before
+        return not is_waiting and time.monotonic() >= self._end + max(0.0, waited - self._waited)
+
+    def _read(self) -> tuple[float, float, bool]:
+        """Seconds on a processor, seconds in its queue, and whether it is in either place now
+        (the kernel's Documentation/scheduler/sched-stats.rst)."""
+        try:
+            ran, waited, _ = (self._folder / "schedstat").read_bytes().split()
+            state = (self._folder / "stat").read_bytes().rpartition(b")")[2].split()[0]
+        except OSError:  # it has ended, or the kernel keeps no statistics
+            return 0.0, 0.0, False
+        return int(ran) / 1e9, int(waited) / 1e9, state == b"R" and bool(int(ran))

@@ -7,6 +7,7 @@ import ctypes
 import json
 import os
 import secrets
+import select
 import signal
 import socket
 import string
@@ -19,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from awsstage.cloudmap import hosts
+from awsstage.core.limits import ProcessLimit
 from awsstage.core.world import REGION
 from awsstage.lambdas.runtime import receive, send
 
@@ -26,6 +28,7 @@ INIT_SECONDS = 10.0
 """How long a function may take to import its code (Lambda: 10 s)."""
 FORK_SECONDS = 60.0
 """How long the runtime may take to warm up and fork; far more than it needs."""
+_POLL_MILLISECONDS = 100
 _KEY_LETTERS = string.ascii_uppercase + string.digits
 
 
@@ -114,7 +117,8 @@ class Environment:
         self.connection.settimeout(FORK_SECONDS)
         send(self.connection, self._specification(function, code, endpoint))
         try:
-            self._pidfd = open_process(self._receive()["pid"])
+            self._pid = int(self._receive()["pid"])
+            self._pidfd = open_process(self._pid)
         except ProcessLookupError as error:
             raise Died from error
 
@@ -140,9 +144,8 @@ class Environment:
 
     def ready(self) -> Answer | None:
         """Wait until the code is imported; the error's answer if it could not be."""
-        self.connection.settimeout(INIT_SECONDS)
         try:
-            failed = self._receive().get("failed")
+            failed = self._receive_within(ProcessLimit(INIT_SECONDS, self._pid)).get("failed")
         except TimeoutError:
             said = f"Error: the code was not imported within {INIT_SECONDS:.0f} seconds"
             return dead("Sandbox.Timedout", said)
@@ -152,10 +155,10 @@ class Environment:
 
     def run(self, request: str, event: Any, seconds: float) -> Answer:
         """One invocation, ended after ``seconds``."""
-        self.connection.settimeout(seconds)
+        limit = ProcessLimit(seconds, self._pid)
         try:
             send(self.connection, {"id": request, "event": event, "seconds": seconds})
-            answer = self._receive()
+            answer = self._receive_within(limit)
         except TimeoutError:
             said = f"RequestId: {request} Error: Task timed out after {seconds:.2f} seconds"
             return dead("Sandbox.Timedout", said)
@@ -163,6 +166,15 @@ class Environment:
             said = f"RequestId: {request} Error: Runtime exited without providing a reason"
             return dead("Runtime.ExitError", said)
         return Answer(answer["payload"], answer["failed"], answer["peakMb"])
+
+    def _receive_within(self, limit: ProcessLimit) -> Mapping[str, Any]:
+        """Raises ``TimeoutError``. On AWS no other program takes a function's processor."""
+        arrived = select.poll()
+        arrived.register(self.connection, select.POLLIN)
+        while not arrived.poll(_POLL_MILLISECONDS):
+            if limit.is_over():
+                raise TimeoutError
+        return self._receive()
 
     def _receive(self) -> Mapping[str, Any]:
         try:
