@@ -80,7 +80,7 @@ class NodeSecret:
         current = read_credentials(secret.read(), secret.refuse)
         with contextlib.suppress(MissingResource):  # there is none, or it cannot be used
             previous = read_credentials(secret.read(VersionStage="AWSPREVIOUS"), secret.refuse)
-            return replace(current, previous=previous)
+            return current if previous == current else replace(current, previous=previous)
         return current
 
 
