@@ -197,7 +197,7 @@ def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
     thirteen, they do so while blue's users drain."""
     if engine.endswith(ATTENDED):
         usual = seeded(seed, engine.removesuffix(ATTENDED))
-        return sick_day(seed, usual, size_of(seed, engine))
+        return sick_day(seed, usual, size_of(seed, engine), engine)
     known = plain(engine=engine)
     if engine.startswith(ROLLING):
         first, last = _votes_move(size_of(seed), engine)

@@ -28,14 +28,14 @@ def next_step(seen: Observation, limits: Limits) -> str:
     """Return the most urgent thing to do, as a clause; empty: nothing, or only to end a hold."""
     cluster, found = seen.facts.observation, outage_of(seen, limits)
     if found and found.waiting:
+        if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:
+            return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
         return (
             f"if the deployment that waits is the fix, run `quorumshift unlock "
             f"{' '.join(found.waiting)}`; it shows what may be lost, and asks"
         )
     if limits.managed and (lost := find_lost_quorum(cluster)):
         return _recovery(lost, limits)
-    if seen.unlock and found and _starts(seen):
-        return "wait for the new tasks, and read their logs if that takes long"
     if seen.unlock:
         return "when you are done, run `quorumshift resume`"
     record = _unended(seen)
@@ -114,11 +114,11 @@ def _without_command(found: Outage, seen: Observation) -> str:
     return f"{first}. If they are broken, deploy a fix in your usual way"
 
 
-def _starts(seen: Observation) -> bool:
-    """Whether a node that is down has a task which has never answered, or none."""
+def _coming(seen: Observation) -> list[str]:
+    """The services whose new task has not answered yet. If it never does, the version is no fix."""
     cluster = seen.facts.observation
-    new = (n for n in cluster.nodes if n.task and not (n.report or is_ours(n, cluster.at)))
-    return any(new) or not all(one.tasks for one in seen.tasks)
+    mute = {n.task for n in cluster.nodes if not (n.report or is_ours(n, cluster.at))}
+    return [one.name for one in seen.tasks if one.current & mute]
 
 
 def _unended(seen: Observation) -> Record | None:

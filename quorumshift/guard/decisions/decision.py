@@ -147,7 +147,8 @@ class _Decider:
         return self.state.record or record
 
     def _remember(self, **what: object) -> None:
-        self.poll = replace(self.poll, memory=replace(self.poll.memory, **what))
+        if (memory := self.poll.memory.having(**what)) is not self.poll.memory:
+            self.poll = replace(self.poll, memory=memory)
 
     # Whose deployment it is, and whether its version is good
 

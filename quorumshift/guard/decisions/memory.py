@@ -201,6 +201,11 @@ class Memory:
     rolled_back_at: float = 0.0
     """When the rollback last took in further services."""
 
+    def having(self, **what: Any) -> Memory:
+        """Return it with these fields. Most polls change none, and a copy takes long."""
+        same = all(getattr(self, name) == value for name, value in what.items())
+        return self if same else replace(self, **what)
+
 
 @dataclass(frozen=True, slots=True)
 class NodeByNodeObservation(DeploymentObservation):

@@ -63,7 +63,7 @@ def remember_cluster(last: Poll, seen: Observation) -> Memory:
     voters = tuple(sorted(healthy - unproven))
     if (voters != memory.voters and healthy) or not (healthy or unproven):
         memory = replace(memory, voters=voters, steady_since=now)
-    memory = replace(memory, voted=dict.fromkeys(voters, now) | dict(memory.voted))
+    memory = memory.having(voted=dict.fromkeys(voters, now) | dict(memory.voted))
     if (left := sum(len(one.outdated) for one in seen.tasks)) != memory.left:
         memory = replace(memory, left=left, progress_at=now, elections=())
     leader = facts.health.leader if facts.known else None
@@ -77,7 +77,7 @@ def remember_cluster(last: Poll, seen: Observation) -> Memory:
             memory = replace(memory, steady_since=now, elections=(*recent, now))
         memory = replace(memory, term=facts.health.term or 0, leader=str(leader.task))
     since = (memory.unsupported_since or now) if facts.observation.unsupported else None
-    return replace(memory, unsupported_since=since, sole_copies=_sole_copies(memory, facts))
+    return memory.having(unsupported_since=since, sole_copies=_sole_copies(memory, facts))
 
 
 def _sole_copies(memory: Memory, facts: Facts) -> dict[str, tuple[str, ...]]:
@@ -105,7 +105,7 @@ def remember_loading(memory: Memory, seen: Observation) -> Memory:
     }
     grown = {task for task, index in applied.items() if index > memory.applied.get(task, index)}
     found = (Loading(n.address, seen.at) for n in new if n.task in grown or not n.ready)
-    return replace(memory, applied=applied, loading=next(found, memory.loading))
+    return memory.having(applied=applied, loading=next(found, memory.loading))
 
 
 def remember_outage(
@@ -116,7 +116,7 @@ def remember_outage(
     untouched = _has_no_member(new_nodes(seen, record, memory), memory) and not memory.checked
     began_before = memory.blameless or (memory.down_since is None and untouched)
     if not (found and (began_before or found.of_old_nodes)):
-        return replace(memory, blameless=False)
+        return memory.having(blameless=False)
     bake = memory.bake if memory.bake and memory.bake.done else None
     return replace(memory, blameless=True, bake=bake, elections=())
 
@@ -140,8 +140,8 @@ def remember_version(memory: Memory, seen: Observation, record: Record, gap: flo
     elif facts.known and innocent and not memory.checked:
         earlier = _cluster_alarms(facts)
     elections = memory.elections if not innocent else ()
-    return replace(
-        memory, troubles=troubles, missed=missed, earlier_alarms=earlier, elections=elections
+    return memory.having(
+        troubles=troubles, missed=missed, earlier_alarms=earlier, elections=elections
     )
 
 

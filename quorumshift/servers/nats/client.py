@@ -186,6 +186,8 @@ class NatsClient:
         except _FAILURES as error:
             cause, greeted = (*reported, error)[0], bool(connection._server_info)
             status = self._why(address, cause, greeted=greeted, signed_in=signed_in)
+            if connection._server_info.get("tls_required") and not self.access.speaks_tls:
+                status = NoStatus(f"{address}: it requires TLS", tls_at=address)
             if signed_in and isinstance(cause, TimeoutError):
                 status = NoStatus(f"{address}: no reply to a request in {seconds:g} s")
             mismatch = isinstance(cause, TimeoutError) or _is_plain_text(cause)

@@ -52,12 +52,14 @@ _AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deplo
 _LONGEST_OUTAGE = 1800.0
 
 
-def sick_day(seed: int, schedule: Schedule, size: int) -> Schedule:
+def sick_day(seed: int, schedule: Schedule, size: int, engine: str) -> Schedule:
     """Add to a seed's schedule that the version which serves fails, before its fix or during it."""
     dice = random.Random(f"sick {seed}")
     delay = dice.choice((0, 0, 60, 700))
     at = 0 if delay else round(dice.choice((0, dice.uniform(0, 400))), 1)
-    sick = Fault(dice.choice((HANG, HANG, HANG, CUT)), at, which=dice.randint(1, size))
+    # A managed cluster without a quorum is beyond help, so that is rare here.
+    most = size if ":static" in engine or dice.random() < 0.1 else (size - 1) // 2
+    sick = Fault(dice.choice((HANG, HANG, HANG, CUT)), at, which=dice.randint(1, most))
     others = (
         one if one.of_a_call else replace(one, at=one.at + delay) for one in schedule[: seed % 4]
     )
@@ -164,7 +166,7 @@ class AttendedWorld(_Day):
         lasts = DAY_SECONDS if self.has_data() else _HOPELESS_SECONDS
         if self.hub.now >= self.last_fault + lasts:
             return True
-        return self.watcher.at_rest() and not self.operator.is_busy
+        return self.watcher.at_rest() and not self.operator.is_busy and self.is_whole()
 
     def _judge(self) -> Iterator[Wrong]:
         self.watcher.look()

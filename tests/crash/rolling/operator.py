@@ -41,7 +41,8 @@ class Operator:
         def paged(**given: Any) -> Any:
             if not given["Subject"].partition(": ")[2].startswith(_GOOD_NEWS):
                 advice = re.search(r"Next: (.*?)\.(\s|$)", " ".join(given["Message"].split()))
-                self._told = self._state(), advice and command_in(advice[1])
+                is_command = advice and "deploy a fix" not in advice[1]
+                self._told = self._state(), command_in(advice[1]) if is_command else None
                 self._look_after(REACTS_SECONDS)
             return publish(**given)
 
@@ -89,7 +90,8 @@ class Operator:
                 world.watcher.is_overruled = line.startswith("unlock")
             self._type(f"{line} {_OPTIONS[line.split()[0]]}")
             return True
-        if re.search("deploy a (fix|good version)", self.last) and not world.is_whole():
+        is_needed = status["hold"] or not world.is_whole()  # the nodes' logs tell
+        if is_needed and re.search("deploy a (fix|good version)", self.last):
             self.typed.append("a fix")
             world.update_all(world.register(f"fix {len(self.typed)}"))
             return True

@@ -1,6 +1,8 @@
 """Real servers with TLS and users: who may observe them, and what is said if we may not."""
 
 import json
+import ssl
+import time
 from dataclasses import asdict, replace
 
 import pytest
@@ -49,6 +51,17 @@ def test_what_is_wrong_with_user_or_certificates_is_said(start, release):
     after = adapter(replace(good, username="reader"), managed=False).observe(bench.voters)
     assert after.membership is Membership.CONFIRMED
     assert (leader(after), ids(after)) == (leader(before), ids(before))  # the probes did nothing
+
+
+@pytest.mark.slow
+def test_that_tls_is_required_is_said_however_slowly_the_authorities_load(start, monkeypatch):
+    """Without our context, nats-py loads the system's for each connection."""
+    bench, load = start(secured=True), ssl.create_default_context
+    bench.wait_whole()
+    client = NatsClient(PORT, Access(lambda: bench.credentials("guard")))
+    monkeypatch.setattr(ssl, "create_default_context", lambda: time.sleep(2.5) or load())
+    (limit,) = NatsRaft(client, 250, managed=True).observe(bench.voters[:1]).unsupported
+    assert "Set raft.tls" in limit
 
 
 @pytest.mark.slow
