@@ -123,6 +123,7 @@ class Guard:
                 poll, pause = self._iterate(poll)
             except Transient as error:
                 waited = int(self.clock.now() - poll.memory.began)
+                poll = poll.excusing(self.clock.now() - poll.at)
                 poll = replace(poll, at=self.clock.now(), waited=waited, unseen=str(error))
                 poll = replace(poll, meaning=assess_deployment(poll, self.settings.policy))
                 pause = IDLE

@@ -16,7 +16,7 @@ from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.watch import Watch
 from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation
 from tests.guard.test_decision import BEGUN, MANAGED, OLD, ONE, STATIC, three, turned
-from tests.guard.test_outage import DECLARED, SAID, TWO
+from tests.guard.test_outage import ALONE, DECLARED, SAID, STALLED, TWO
 
 LOCAL = {"cluster": {"membership": Membership.LOCAL}}
 UNLOCK = {"unlock": Unlock(0, 2000, {})}
@@ -41,6 +41,9 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (OLD, None, {"n1": DOWN, **DECLARED}, "`quorumshift replace s1`"),
         (OLD, None, SAID, "`quorumshift replace s1`"),
         ("good0 | good0 | new1 > good2", turned(), {"n1": DOWN}, "`quorumshift replace s1`"),
+        (OLD, None, {"n1": ALONE}, "`quorumshift replace s1`"),
+        (OLD, None, {"n1": ALONE, **DECLARED}, ""),
+        (OLD, None, STALLED, "deploy a fix"),
         (OLD, None, {"n1": STARTS}, ""),
         (OLD, None, {"n1": DOWN, **LOCAL}, ""),
         (ONE, three(), {"n1": DOWN}, ""),  # the guard replaces it

@@ -549,6 +549,11 @@ def test_an_outage_counts_against_no_nodes_time():
     assert (memory(970.0), memory(971.0)) == ((None, 1000.0), (None, 900.0))
 
 
+def test_nor_does_a_time_in_which_no_function_ran():
+    found = [decided(BEGUN, poll={"at": at}).poll.memory.progress_at for at in (941.0, 940.0)]
+    assert found == [900.0, 960.0]
+
+
 def test_a_pause_holds_the_next_node_and_not_the_end():
     assert step(decided(ONE, three(paused="kim"))) is Rule.PAUSED
     assert decided(ALL, three(paused="kim")).poll.phase is Phase.DEPLOYED

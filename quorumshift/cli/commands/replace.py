@@ -107,22 +107,22 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
 
 def _hung(service: Service, options: argparse.Namespace) -> Node | None:
-    """The named node, if it hangs and may stop at once. One reply may be lost, so it takes two
-    observations."""
+    """The named node, if it hangs and may stop at once. A reply may be lost, so two of three
+    observations decide."""
     from quorumshift.guard.decisions.advice import hung
     from quorumshift.guard.views.fleet import as_the_guard_sees, observe_fleet
 
     def look() -> Node | None:
         state = observe_fleet(service)
-        if not any(node.task and not node.report for node in state.seen.nodes):
+        if all(node.report and node.report.leader for node in state.seen.nodes):
             return None
         nodes = hung(*as_the_guard_sees(service, state.seen, state.services))
         return next((node for node in nodes if node.task == _task_of(state, options)), None)
 
-    if not (first := look()):
-        return None
-    time.sleep(PAUSE_SECONDS)
-    return first if (second := look()) and second.task == first.task else None
+    first, second = look(), look()
+    if first and second:
+        return second
+    return look() if first or second else None
 
 
 def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
@@ -132,7 +132,7 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
     from quorumshift.domain.cluster.replacement import task_id
 
     task = task_id(node.task)
-    tell(f"{options.node} does not answer. Its task {task} is stopped now, and ECS starts another.")
+    tell(f"{options.node} has dropped out. Its task {task} is stopped now, and ECS starts another.")
     if not options.yes and not confirmed("stop it? [y/N] "):
         return say(COMMAND, "nothing was changed, because you said no", ExitCode.REFUSED)
     if not options.yes and not ((now := _hung(service, options)) and now.task == node.task):

@@ -44,7 +44,7 @@ def next_step(seen: Observation, limits: Limits) -> str:
         return "deploy a fixed version" if watch.irreversible else back
     if nodes := hung(seen, limits):
         name = _name(nodes[0], seen)
-        return f"read the log of {name}, which no longer answers; run `quorumshift replace {name}`"
+        return f"read the log of {name}, which has dropped out; run `quorumshift replace {name}`"
     if record and record.status is Status.HELD:
         return ""
     if found:
@@ -69,20 +69,21 @@ def is_down(seen: Observation, limits: Limits) -> bool:
 
 
 def hung(seen: Observation, limits: Limits) -> list[Node]:
-    """Return the nodes whose task may be stopped at once, and which the guard does not replace
-    itself. Only a node that has answered has our lock, so none of them is still starting."""
+    """Return the nodes that hang or are cut off, whose task may be stopped at once, and which the
+    guard does not replace itself. Only one that has answered has our lock, so none is starting."""
     facts, cluster, record = seen.facts, seen.facts.observation, _unended(seen)
     if outage_of(seen, limits):
-        spare = known_broken(cluster, seen.services)
+        spare = [node for node in known_broken(cluster, seen.services) if not node.report]
     elif facts.known and not cluster.unsupported:
         needed = len(seen.tasks) - 1 if cluster.declared else quorum(len(cluster.voters))
-        spare = list(cluster.nodes) if len(facts.health.healthy) >= needed else []
+        out = [n for n in cluster.nodes if not (n.report and (n.report.leader or cluster.declared))]
+        spare = out if len(facts.health.healthy) >= needed else []
     else:
         return []
     judged = record.targets if record and record.status is Status.RUNNING else {}
     kept = (one for one in _marked(seen) if one.may_retire and one.name not in judged)
     current = {task for one in kept for task in one.current}
-    return [n for n in spare if n.task in current and not n.report and is_ours(n, cluster.at)]
+    return [n for n in spare if n.task in current and is_ours(n, cluster.at)]
 
 
 def with_advice(gap: Gap, advice: str) -> Gap:

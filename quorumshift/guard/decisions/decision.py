@@ -204,6 +204,8 @@ class _Decider:
 
     def _judge(self, record: Record) -> None:
         seen, since = self.seen, self.poll.memory.down_since
+        if self.gap >= LAG_SECONDS:
+            self.poll = self.poll.excusing(self.gap)
         memory = verdict.remember_loading(self.poll.memory, seen)
         memory = verdict.remember_outage(memory, seen, record, outage_of(seen, self.limits))
         self.poll, down = replace(self.poll, memory=memory), is_down(seen, self.limits)
@@ -433,7 +435,7 @@ class _Decider:
             cluster.unsupported or cluster.incomplete or memory.down_since
         )
         lasts = self.now - memory.steady_since >= LAG_SECONDS
-        blamed = any(node in new or node.report for node in down)
+        blamed = any(node in new or (node.report and node.report.leader) for node in down)
         return bool(down) and serves and staffed and lasts and all(others) and not blamed
 
     def _is_complete(self, record: Record) -> bool:

@@ -262,6 +262,11 @@ class Poll(NodeByNodeObservation):
         """Return what a reconciler starts from."""
         return cls.first("", now, 0, Phase.ENDED)
 
+    def excusing(self, seconds: float) -> Poll:
+        """Return it after a time in which we could not act, which counts against no node."""
+        memory = self.memory
+        return replace(self, memory=replace(memory, progress_at=memory.progress_at + seconds))
+
     def taking(self, result: Mapping[str, Any]) -> Poll:
         """Return a first poll with the cache that the state before it has left in its result."""
         cache = result.get("cache")

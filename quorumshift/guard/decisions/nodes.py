@@ -517,13 +517,13 @@ class _Cluster:
 
     def _without_hung(self) -> list[Node]:
         """The voters that stay when one is admitted. etcd admits nobody beside a voter that does
-        not answer."""
+        not answer, or is cut off."""
 
         def goes(node: Node) -> bool:
             free = not self.gate or node.task in self._service(node).unproven
             return free and node in self.queue and not is_pinned(node, self.seen.at)
 
-        return [node for node in self.live if node.report or not goes(node)]
+        return [n for n in self.live if (n.report and n.report.leader) or not goes(n)]
 
     def _outvotes_old(self, spare: Node) -> bool:
         """Whether its vote would take from the old version the quorum that it has by itself."""

@@ -70,8 +70,16 @@ class GuardViews(Views):
         return rows, count_line(seen, all_serve=True)
 
     def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
-        known, limits = as_the_guard_sees(self.service, seen, self._reader.services())
+        each = self._reader.services()
+        known, limits = as_the_guard_sees(self.service, seen, each)
+
+        def again() -> str:
+            cluster = Cluster(self.service).look(None).cluster
+            return next_step(as_the_guard_sees(self.service, cluster, each)[0], limits)
+
         advice = next_step(known, limits)
+        if advice and advice != again():  # a reply was lost, or there was an election
+            advice = again()
         gaps = [*gaps_of_growth(known), *(with_advice(gap, advice) for gap in gaps)]
         found = super().health(seen, gaps)
         if not advice and known.held and (hold := self.hold()):

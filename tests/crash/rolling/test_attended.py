@@ -36,6 +36,19 @@ def test_a_fix_gets_in(engine, faults, typed):
     assert world.has_good_version()
 
 
+BAD_DAYS = {
+    "AWS is down for longer than a node may take": ("static,outside", 3, "outage:all@166+1094"),
+    "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
+}
+
+
+@pytest.mark.parametrize("name", BAD_DAYS)
+def test_a_bad_day_ends_no_worse_than_without_a_guard(name):
+    engine, size, faults = BAD_DAYS[name]
+    _, ran = day(engine, faults, size)
+    assert (ran.wrong, ran.forced) == ((), "")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 def test_sick_days_end_no_worse_than_without_a_guard(part):

@@ -161,7 +161,8 @@ def test_a_function_finds_everything_in_the_secret(secured_etcd: EtcdBench) -> N
     assert raft.observe(bench.voters).membership is Membership.CONFIRMED
     persist(bench, lambda: raft.admit(bench.spare(0), bench.voters))
     assert standings(raft.observe(bench.voters))[bench.spare(0)] is RaftRole.LEARNER
-    assert api.asked("get_secret_value") == [{"SecretId": "etcd"}]  # once, for some minutes
+    stages = [one.get("VersionStage") for one in api.asked("get_secret_value")]
+    assert stages == [None, "AWSPREVIOUS"]  # once, for some minutes
 
 
 @pytest.mark.parametrize(
