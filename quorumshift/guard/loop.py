@@ -307,10 +307,19 @@ class Guard:
             self._identity = found
 
     def _loses_identity(self, step: Step, seen: Observation) -> bool:
-        """Whether the step removes the last known member of a cluster without an id."""
+        """Whether the step gives up the last known member of a cluster without an id."""
         known = self._identity.members if self._identity and not self._identity.cluster else ()
         left = {node.raft_id for node in seen.facts.observation.voters if node.raft_id in known}
-        return step.kind is StepKind.REMOVE and left == {step.raft_id}
+        node = seen.facts.observation.node(step.address)
+        gives_up = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and self.limits.managed
+        return bool(gives_up and node and left == {node.raft_id})
+
+    def _pass_identity_on(self, seen: Observation) -> None:
+        """Store the members of now, also if the cluster is not whole. Raises ``Transient``."""
+        members = tuple(sorted(str(node.raft_id) for node in seen.facts.observation.voters))
+        found = identity_of(seen.facts) or replace(self._identity or Identity(), members=members)
+        self.store.identity.write(found)
+        self._identity = found
 
     def renew(self, seen: Observation) -> None:
         """Renew the locks that have run for a while, once in an invocation. A refusal must hold up
@@ -335,7 +344,7 @@ class Guard:
             return poll, 0
         if move.step:
             if self._loses_identity(move.step, seen):
-                self.remember(seen)
+                self._pass_identity_on(seen)
             return self.act(poll, move.step, seen)
         self.renew(seen)
         if move.compare and (found := self.observer.compare(seen.facts.observation)):

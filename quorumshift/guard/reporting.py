@@ -137,8 +137,8 @@ class Reporter:
         """Report each change of the tolerance. Outside a hold a node may just be restarting, so
         the next run must see the same."""
         facts, stream = seen.facts, self.reported
-        if not facts.known or facts.observation.unsupported:
-            return  # a gap says that
+        if not facts.known or facts.observation.unsupported or outage_of(seen, self.guard.limits):
+            return  # another message says that
         cluster, last = facts.observation, stream.read() or Reported()
         healthy = tuple(sorted(str(node.task) for node in facts.health.healthy))
         short = len(healthy) < max(len(cluster.voters), cluster.desired_voters)

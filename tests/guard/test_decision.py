@@ -554,6 +554,13 @@ def test_nor_does_a_time_in_which_no_function_ran():
     assert found == [900.0, 960.0]
 
 
+def test_no_voter_is_given_up_for_one_missed_reply():
+    def released(*healthy):
+        return decided(BEGUN, poll={"healthy": healthy}, n1=DOWN).move.step is not None
+
+    assert (released("s1/good0/0"), released("s0/good0/0")) == (False, True)
+
+
 def test_a_pause_holds_the_next_node_and_not_the_end():
     assert step(decided(ONE, three(paused="kim"))) is Rule.PAUSED
     assert decided(ALL, three(paused="kim")).poll.phase is Phase.DEPLOYED

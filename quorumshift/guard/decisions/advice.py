@@ -109,7 +109,7 @@ def _without_command(found: Outage, seen: Observation) -> str:
     if found.gone:
         return f"stop no task, and read in ECS's events why {and_list(found.gone)} cannot start"
     logs = f"read the logs of {and_list(found.mute)}"
-    if _unended(seen):
+    if seen.record and seen.record.status is Status.RUNNING:
         return logs
     first = logs if found.leaderless else f"{_BLIND}, and {logs}"
     return f"{first}. If they are broken, deploy a fix in your usual way"

@@ -89,7 +89,7 @@ class _Decider:
     def __init__(self, seen: Observation, last: Poll, limits: Limits) -> None:
         self.seen, self.limits, self.now = seen, limits, seen.at
         self.gap = max(0.0, seen.at - last.at)
-        self.state = seen.state
+        self.state, self.were_healthy = seen.state, last.healthy or ()
         self.situation = life.Situation(
             seen.services, seen.at, not limits.managed, limits.roll_back_others, limits.one_way
         )
@@ -330,6 +330,8 @@ class _Decider:
             move = Move(
                 "ECS does not show the last release yet.", due=move.due, rule=Rule.ONE_AT_A_TIME
             )
+        if move.step and self._rests_on_one_reply(move.step):
+            move = Move(f"{move.step.address} has missed one reply.", due=move.due)
         if self.limits.compares:
             undo = bool(gate and gate.undoes)
             held = copies.checked(move, seen.facts, each, compared, undo=undo)
@@ -369,6 +371,12 @@ class _Decider:
     def _skips(self, waits: Move) -> bool:
         """Whether the operator lets it pass the result of a comparison. It is still made."""
         return waits.rule in self.skips and not waits.compare
+
+    def _rests_on_one_reply(self, step: Step) -> bool:
+        """Whether it gives up a voter that was healthy a moment ago, and that only we may miss."""
+        node = self.seen.facts.observation.node(step.address)
+        gives_up = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and not self.seen.unlock
+        return bool(gives_up and node and not node.report and node.task in self.were_healthy)
 
     def _is_second_release(self, move: Move) -> bool:
         """Whether a voter would be released while the one before still votes. A stale answer of

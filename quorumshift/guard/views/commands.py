@@ -82,9 +82,12 @@ class GuardViews(Views):
             advice = again()
         gaps = [*gaps_of_growth(known), *(with_advice(gap, advice) for gap in gaps)]
         found = super().health(seen, gaps)
-        if not advice and known.held and (hold := self.hold()):
-            command = known.held.way_out(twins=bool(hold.twins))
-            return found | {"next": hold.ways, "nextCommand": command or None}
+        record, services = known.record, known.services
+        unproven = known.state.changed(services)
+        if not advice and record and record.holds(services) and (known.held or unproven):
+            twins = bool((hold := self.hold()) and hold.twins)
+            command = record.way_out(twins=twins) or None
+            return found | {"next": record.ways_out(twins=twins), "nextCommand": command}
         advice = advice or next((gap.fix for gap in gaps if gap.code == QUORUM_LOST), "")
         return found | ({"next": advice} if advice else {})
 

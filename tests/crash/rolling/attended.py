@@ -18,12 +18,15 @@ from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE
 from tests.crash.rolling.judges import RollingWatcher
 from tests.crash.rolling.operator import Operator
+from tests.crash.rolling.scheduler import BAD
 from tests.crash.rolling.world import (
     CUT,
     DECLARED_ENGINES,
+    DRAIN,
     FLAKY,
     HANG,
     LATE,
+    RETIRE,
     ROLLING_ENGINES,
     RollingWorld,
 )
@@ -48,6 +51,7 @@ _HOPELESS_SECONDS = 1500.0
 NO_EVENTS = "ECS's events were lost, so the guard came with its schedule"
 NO_AWS = "the locks held while AWS did not answer"
 SPOKEN_AGAINST = "an alarm, a person or a failure of a new node spoke against the version"
+OLD_VERSION_FAILED = "the version from before failed after a rollback had kept it"
 _AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deployment")
 _LONGEST_OUTAGE = 1800.0
 
@@ -64,7 +68,9 @@ def sick_day(seed: int, schedule: Schedule, size: int, engine: str) -> Schedule:
         one if one.of_a_call else replace(one, at=one.at + delay) for one in schedule[: seed % 4]
     )
     short = (replace(one, seconds=min(one.seconds, _LONGEST_OUTAGE)) for one in others)
-    kept = (one for one in short if one.kind not in ("retire", "drain"))
+    # A version that turns bad later would spare the day that has deployed it sooner.
+    always = (replace(one, at=0) if one.kind in BAD else one for one in short)
+    kept = (one for one in always if one.kind not in (RETIRE, DRAIN))
     flaky = [Fault(FLAKY, 0, which=seed)] * (dice.random() < 0.2)
     return (*[Fault(LATE, delay)] * bool(delay), *[sick] * (dice.random() < 0.8), *flaky, *kept)
 
@@ -192,7 +198,15 @@ class AttendedWorld(_Day):
         outages = sum(one.seconds + LONGEST_PAUSE for one in self.schedule if one.api)
         if seconds <= outages + EVERY_SECONDS * self.is_deaf:
             self._forced = NO_AWS if outages else NO_EVENTS
+        elif self._has_failed_after_rollback():
+            self._forced = OLD_VERSION_FAILED
         return bool(self._forced)
+
+    def _has_failed_after_rollback(self) -> bool:
+        """Whether the first version fell sick when it had been kept against a new one."""
+        sick = max((BEGAN + one.at for one in self.schedule if one.kind in (HANG, CUT)), default=0)
+        told = (subject.partition(": ")[2] for at, subject, _ in self.aws.messages if at < sick)
+        return any(one.startswith(("rolling back", "held")) for one in told)
 
     def _ran(self) -> Ran:
         return replace(super()._ran(), forced=self._forced)

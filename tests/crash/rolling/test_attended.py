@@ -38,6 +38,16 @@ def test_a_fix_gets_in(engine, faults, typed):
 
 BAD_DAYS = {
     "AWS is down for longer than a node may take": ("static,outside", 3, "outage:all@166+1094"),
+    "all members change while the table is down": (
+        "each-stop-first,outside",
+        3,
+        "late@60 revert@308.7 outage:dynamodb@121+1800",
+    ),
+    "a reply is lost beside a voter that hangs": (
+        "double,outside,tagged",
+        3,
+        "late@700 hang@0#1 flaky@0#352",
+    ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 
