@@ -14,6 +14,7 @@ from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.deployment.percentages import Percentages, unguarded_text
 from quorumshift.domain.request.images import lacking
+from quorumshift.guard.decisions.memory import Limits
 
 if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
@@ -30,6 +31,21 @@ _SHARED_STORAGE = {
 }
 """The volumes that outlive both task and instance. ECS deletes the EBS volume of a service's task
 with the task (Amazon ECS Developer Guide, "Use Amazon EBS volumes with Amazon ECS")."""
+
+
+def limits_of(settings: Settings, *, compares: bool = False) -> Limits:
+    """Return what the decisions need of the settings."""
+    kind = registry.server_kind(settings.dialect)
+    return Limits(
+        settings.manages_members,
+        settings.node_minutes * 60,
+        settings.node_bake_seconds,
+        settings.roll_back_others,
+        compares,
+        kind.requests(settings),
+        kind.one_way(settings),
+        recovers=bool(settings.recovery_port),
+    )
 
 
 def judge(

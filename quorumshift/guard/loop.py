@@ -8,7 +8,6 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from quorumshift import registry
 from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.deployment.approval import Pause
@@ -34,16 +33,16 @@ from quorumshift.guard.decisions.identity import (
     recognised,
     sparing,
 )
-from quorumshift.guard.decisions.memory import MOST_ITEMS, WAIT, DoneStep, Limits, Observation, Poll
+from quorumshift.guard.decisions.memory import MOST_ITEMS, WAIT, DoneStep, Observation, Poll
 from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import ServiceState
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.decisions.verdict import FROZEN, is_late, is_loading
+from quorumshift.guard.fitness import limits_of
 from quorumshift.guard.views.messages import GuardMessages
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
-    from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.policy import Capabilities
     from quorumshift.guard.fleet import Listings
     from quorumshift.guard.records import RollingDeployments
@@ -76,21 +75,6 @@ _MOST_EARLY = 60
 _WAITS = (("Terraform", 20), ("CloudFormation", 180))
 """Who may wait for a steady state, and for how many minutes by default (the AWS provider's
 ``aws_ecs_service``, "Timeouts"; ECS Developer Guide, "Task scale-in protection")."""
-
-
-def limits_of(settings: Settings, *, compares: bool = False) -> Limits:
-    """Return what the decisions need of the settings."""
-    kind = registry.server_kind(settings.dialect)
-    return Limits(
-        settings.manages_members,
-        settings.node_minutes * 60,
-        settings.node_bake_seconds,
-        settings.roll_back_others,
-        compares,
-        kind.requests(settings),
-        kind.one_way(settings),
-        recovers=bool(settings.recovery_port),
-    )
 
 
 @dataclass

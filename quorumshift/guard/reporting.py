@@ -12,7 +12,7 @@ from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.domain.messages import notice
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, Gap, first_expiry
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.advice import next_step, outage_of
+from quorumshift.guard.decisions.advice import next_step, on_hold, outage_of
 from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
 from quorumshift.guard.decisions.memory import Observation
 from quorumshift.guard.decisions.reminders import Told
@@ -108,7 +108,7 @@ class Reporter:
         return self.guard.store.journal(Told, "outages", audited=False)
 
     def _next(self, seen: Observation) -> str:
-        held = seen.held
+        held = on_hold(seen)
         return next_step(seen, self.guard.limits) or (held.ways_out() if held else "")
 
     def _gaps(self, gaps: dict[str, Gap]) -> None:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.marks import build_mark
+from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.errors import RollbackFailed, Transient
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.failure import ways_out
@@ -40,6 +42,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         why = table(last, "meaning").get("error")
         twins = why == TWINS
         ways = record.ways_out(twins=twins) if record else ways_out(why == FROZEN, twins=twins)
+        may_be_fix = record is not None and record.ended_by is EndedBy.NOTHING
+        if advice := _last_poll(event).get("advice"):
+            ways = advice if w.settings.manages_members or may_be_fix else ways
         outcome = GuardMessages(w.settings.service).held(state, now, ways)
     else:
         outcome = w.messages.failed(state, now, touched)
@@ -47,10 +52,14 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     return {**to_json(outcome), "touched": touched, "held": is_held}
 
 
+def _last_poll(event: dict[str, Any]) -> Mapping[str, Any]:
+    return table(table(event, "rollback"), "poll") or table(event, "observation")
+
+
 def _nodes(event: dict[str, Any]) -> str:
     """Say how the nodes are. This function does not reach them, so it goes by the last poll. The
     error of a rollback has its own, later account of their health."""
-    last = table(table(event, "rollback"), "poll") or table(event, "observation")
+    last = _last_poll(event)
     health = str(last.get("health") or "") if "stop" not in event else ""
     return f"{health} {running_text(deployments().fleet.survey(), last.get('healthy'))}"
 

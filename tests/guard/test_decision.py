@@ -555,10 +555,11 @@ def test_nor_does_a_time_in_which_no_function_ran():
 
 
 def test_no_voter_is_given_up_for_one_missed_reply():
-    def released(*healthy):
-        return decided(BEGUN, poll={"healthy": healthy}, n1=DOWN).move.step is not None
+    def released(**before):
+        last = {"cluster": observation(BEGUN, **before).facts.observation}
+        return decided(BEGUN, poll=last, n1=DOWN).move.step is not None
 
-    assert (released("s1/good0/0"), released("s0/good0/0")) == (False, True)
+    assert (released(), released(n1=DOWN)) == (False, True)
 
 
 def test_a_pause_holds_the_next_node_and_not_the_end():

@@ -25,17 +25,11 @@ _BLIND = "check with `quorumshift doctor` that the functions reach the nodes"
 
 
 def next_step(seen: Observation, limits: Limits) -> str:
-    """Return the most urgent thing to do, as a clause; empty: nothing, or only to end a hold."""
-    cluster, found = seen.facts.observation, outage_of(seen, limits)
-    if found and found.waiting:
-        if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:
-            return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
-        return (
-            f"if the deployment that waits is the fix, run `quorumshift unlock "
-            f"{' '.join(found.waiting)}`; it shows what may be lost, and asks"
-        )
-    if limits.managed and (lost := find_lost_quorum(cluster)):
-        return _recovery(lost, limits)
+    """Return the most urgent thing to do, as a clause; empty: nothing, or to end a hold."""
+    if urgent := before_all(seen, limits):
+        return urgent
+    if on_hold(seen):
+        return ""
     if seen.unlock:
         return "when you are done, run `quorumshift resume`"
     record = _unended(seen)
@@ -45,11 +39,31 @@ def next_step(seen: Observation, limits: Limits) -> str:
     if nodes := hung(seen, limits):
         name = _name(nodes[0], seen)
         return f"read the log of {name}, which has dropped out; run `quorumshift replace {name}`"
-    if record and record.status is Status.HELD:
-        return ""
-    if found:
+    if found := outage_of(seen, limits):
         return _without_command(found, seen)
     return _BLIND if is_down(seen, limits) else ""
+
+
+def before_all(seen: Observation, limits: Limits) -> str:
+    """Return what comes even before the end of a hold; empty: nothing does."""
+    cluster, found = seen.facts.observation, outage_of(seen, limits)
+    if limits.managed and (lost := find_lost_quorum(cluster)):
+        return _recovery(lost, limits)
+    if not (found and found.waiting):
+        return ""
+    if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:
+        return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
+    return (
+        f"if the deployment that waits is the fix, run `quorumshift unlock "
+        f"{' '.join(found.waiting)}`; it shows what may be lost, and asks"
+    )
+
+
+def on_hold(seen: Observation) -> Record | None:
+    """Return the held deployment, unless its version has become the good one meanwhile."""
+    record, services = seen.record, seen.services
+    unproven = record and record.holds(services) and seen.state.changed(services)
+    return record if unproven else seen.held
 
 
 def outage_of(seen: Observation, limits: Limits) -> Outage | None:
@@ -80,7 +94,8 @@ def hung(seen: Observation, limits: Limits) -> list[Node]:
         spare = out if len(facts.health.healthy) >= needed else []
     else:
         return []
-    judged = record.targets if record and record.status is Status.RUNNING else {}
+    forward = record and record.status is Status.RUNNING and not record.restores
+    judged = record.targets if record and forward else {}
     kept = (one for one in _marked(seen) if one.may_retire and one.name not in judged)
     current = {task for one in kept for task in one.current}
     return [n for n in spare if n.task in current and is_ours(n, cluster.at)]
@@ -123,7 +138,7 @@ def _coming(seen: Observation) -> list[str]:
 
 
 def _unended(seen: Observation) -> Record | None:
-    return seen.record if seen.record and seen.record.is_open else seen.held
+    return seen.record if seen.record and seen.record.is_open else on_hold(seen)
 
 
 def _marked(seen: Observation) -> tuple[ServiceTasks, ...]:

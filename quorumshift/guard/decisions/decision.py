@@ -23,7 +23,7 @@ from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import baking, copies, drains, life, verdict
-from quorumshift.guard.decisions.advice import is_down, outage_of
+from quorumshift.guard.decisions.advice import before_all, is_down, outage_of
 from quorumshift.guard.decisions.events import Completed, Observed
 from quorumshift.guard.decisions.memory import (
     MOST_ITEMS,
@@ -89,7 +89,7 @@ class _Decider:
     def __init__(self, seen: Observation, last: Poll, limits: Limits) -> None:
         self.seen, self.limits, self.now = seen, limits, seen.at
         self.gap = max(0.0, seen.at - last.at)
-        self.state, self.were_healthy = seen.state, last.healthy or ()
+        self.state, self.before = seen.state, last.cluster
         self.situation = life.Situation(
             seen.services, seen.at, not limits.managed, limits.roll_back_others, limits.one_way
         )
@@ -103,6 +103,7 @@ class _Decider:
             cluster=seen.facts.observation,
             verdict=seen.facts.verdict,
             health=seen.health,
+            advice=before_all(seen, limits),
             healthy=tuple(str(node.task) for node in seen.facts.health.healthy),
             unseen="",
             meaning=WAIT,
@@ -373,10 +374,11 @@ class _Decider:
         return waits.rule in self.skips and not waits.compare
 
     def _rests_on_one_reply(self, step: Step) -> bool:
-        """Whether it gives up a voter that was healthy a moment ago, and that only we may miss."""
+        """Whether it gives up a voter that answered a moment ago, so that only we may miss it."""
         node = self.seen.facts.observation.node(step.address)
+        was = self.before.node(step.address) if self.before else None
         gives_up = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and not self.seen.unlock
-        return bool(gives_up and node and not node.report and node.task in self.were_healthy)
+        return bool(gives_up and node and node.task and not node.report and was and was.report)
 
     def _is_second_release(self, move: Move) -> bool:
         """Whether a voter would be released while the one before still votes. A stale answer of

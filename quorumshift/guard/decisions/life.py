@@ -242,13 +242,15 @@ def _taking_over(record: Record, last: Record, event: Requested, at: Situation) 
     with a bad version. A service that has finished with it must prove it again."""
     listed = {one.id for service in at.services for one in (*service.replaced, service.primary)}
     settled = {one.primary.id for one in at.services if not one.replaced}
-    failed = (task.task for one in at.services for task in one.failures(one.primary.id))
     resumes = record.foreign and not event.automatic
+    # A tool may bring its fix to one service after the other.
+    judged = (one for one in at.services if resumes or one.primary.id in last.bad)
+    failed = (task.task for one in judged for task in one.failures(one.primary.id))
     return replace(
         record,
         bad=tuple(one for one in last.bad if event.automatic and one not in settled),
         resumed=not event.automatic,
-        excused=tuple(failed) if resumes else (),
+        excused=tuple(failed),
         unproven=(*record.unproven, *(one for one in last.suspects if one in listed)),
         tried=last.tried,
         back=last.back,

@@ -242,6 +242,8 @@ class Poll(NodeByNodeObservation):
     """How many voters are healthy, and which are down, as sentences."""
     healthy: tuple[str, ...] | None = None
     """The tasks of the healthy voters."""
+    advice: str = ""
+    """What the operator must do before all else, as a clause."""
     cache: Cache | None = None
 
     @classmethod

@@ -20,7 +20,7 @@ from quorumshift.domain.errors import InvalidRequest, MissingResource, Observati
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.decisions.advice import next_step, with_advice
+from quorumshift.guard.decisions.advice import next_step, on_hold, with_advice
 from quorumshift.guard.decisions.gaps import gaps_of_growth
 from quorumshift.guard.views import plan
 from quorumshift.guard.views.execution import MARK
@@ -82,9 +82,7 @@ class GuardViews(Views):
             advice = again()
         gaps = [*gaps_of_growth(known), *(with_advice(gap, advice) for gap in gaps)]
         found = super().health(seen, gaps)
-        record, services = known.record, known.services
-        unproven = known.state.changed(services)
-        if not advice and record and record.holds(services) and (known.held or unproven):
+        if not advice and (record := on_hold(known)):
             twins = bool((hold := self.hold()) and hold.twins)
             command = record.way_out(twins=twins) or None
             return found | {"next": record.ways_out(twins=twins), "nextCommand": command}

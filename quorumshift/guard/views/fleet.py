@@ -15,7 +15,7 @@ from quorumshift.domain.handover.lock_record import MOST_MINUTES
 from quorumshift.guard.decisions.identity import Identity, outsiders
 from quorumshift.guard.decisions.memory import Limits, Observation
 from quorumshift.guard.decisions.services import ServiceTasks
-from quorumshift.guard.loop import limits_of
+from quorumshift.guard.fitness import limits_of
 from quorumshift.guard.views.plan import outdating, preview_nodes
 from quorumshift.ports.deployments import NodeByNode
 from quorumshift.report.forecast import PlanPreview

@@ -59,7 +59,7 @@ _LONGEST_OUTAGE = 1800.0
 def sick_day(seed: int, schedule: Schedule, size: int, engine: str) -> Schedule:
     """Add to a seed's schedule that the version which serves fails, before its fix or during it."""
     dice = random.Random(f"sick {seed}")
-    delay = dice.choice((0, 0, 60, 700))
+    delay = dice.choice((0, 0, 60, 720))
     at = 0 if delay else round(dice.choice((0, dice.uniform(0, 400))), 1)
     # A managed cluster without a quorum is beyond help, so that is rare here.
     most = size if ":static" in engine or dice.random() < 0.1 else (size - 1) // 2
@@ -188,7 +188,8 @@ class AttendedWorld(_Day):
             both = f"{self.watcher.down_seconds:.0f} s, and {twin.watcher.down_seconds:.0f} s"
             yield "longer", f"without a quorum for {both} without a guard"
         if twin.has_good_version() and not self.has_good_version():
-            if any(one.kind in _AGAINST for one in self.schedule):
+            # If nobody leads once the version has a member, it may be the cause.
+            if any(one.kind in _AGAINST or (one.kind == CUT and one.at) for one in self.schedule):
                 self._forced = SPOKEN_AGAINST
             else:
                 yield "undeployed", "a good version is deployed only without a guard"

@@ -33,7 +33,7 @@ class Operator:
         self._world, self._terminal = world, terminal
         self.typed: list[str] = []
         self.last = "no message came"
-        self._next_look = 0.0
+        self._next_look = self._told_at = 0.0
         self._is_typing = False
         self._told: tuple[object, str | None] = (None, None)
         publish = world.aws.operations["sns"]["publish"]
@@ -43,6 +43,7 @@ class Operator:
                 advice = re.search(r"Next: (.*?)\.(\s|$)", " ".join(given["Message"].split()))
                 is_command = advice and "deploy a fix" not in advice[1]
                 self._told = self._state(), command_in(advice[1]) if is_command else None
+                self._told_at = world.hub.now
                 self._look_after(REACTS_SECONDS)
             return publish(**given)
 
@@ -81,7 +82,8 @@ class Operator:
         status = json.loads(shown)
         self.last, command = status["next"], status["nextCommand"]
         state, told = self._told
-        if _changes(told) and state == self._state() and command != told and not world.is_flaky:
+        is_same = state == self._state() and not (world.is_flaky or self._was_out(self._told_at))
+        if _changes(told) and is_same and command != told:
             world.watcher.say("views", f"the message says `{told}`, and status: {self.last}")
         if _changes(command):
             line = command.removeprefix("quorumshift ")
@@ -97,15 +99,18 @@ class Operator:
             return True
         return False
 
+    def _was_out(self, since: float) -> bool:
+        """Whether a part of AWS, or the way to the nodes, was down since then."""
+        world = self._world
+        first, last = since - world.began, world.hub.now - world.began
+        return any(f.api and f.at <= last and first <= f.at + f.seconds for f in world.schedule)
+
     def _type(self, line: str) -> str | None:
         """Returns its output; ``None``: it has failed, which only a fault of AWS excuses."""
         world = self._world
-        began, first = world.hub.now - world.began, len(world.calls.made)
+        began, first = world.hub.now, len(world.calls.made)
         code, out, err = self._terminal.typed(line)
-        now, outages = world.hub.now - world.began, (one for one in world.schedule if one.api)
-        struck = any(call.fault for call in world.calls.made[first:]) or any(
-            one.at <= now and began <= one.at + one.seconds for one in outages
-        )
+        struck = any(call.fault for call in world.calls.made[first:]) or self._was_out(began)
         if code and not struck:
             world.watcher.say("refused", f"`{line}` has ended with {code}: {err[-400:]}")
         return None if code else out

@@ -46,7 +46,12 @@ BAD_DAYS = {
     "a reply is lost beside a voter that hangs": (
         "double,outside,tagged",
         3,
-        "late@700 hang@0#1 flaky@0#352",
+        "late@700 hang@0#1 flaky@0#1054 checks@700",
+    ),
+    "the fix of a held version reaches one service after the other": (
+        "static,declared,outside,older",
+        3,
+        "bad:crashes@0 update@74.8",
     ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
