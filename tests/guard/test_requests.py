@@ -226,6 +226,13 @@ def test_the_reconciler_keeps_a_bad_version_bad():
     assert found.tried == each(version, "new1 new2")
 
 
+@pytest.mark.parametrize(("bad", "excused"), [(("new1",), True), ((), False)])
+def test_a_service_that_must_prove_it_again_is_not_blamed_for_its_old_failures(bad, excused):
+    known = replace(held("new1 new2", bad=bad), good=each(version, "good0 good0"))
+    found = begun(followed("fix"), "good0 > fix3 | new2 new2:failed", known)
+    assert ("s1/new2/1" in found.excused) is excused
+
+
 def test_only_the_operator_may_go_on_with_it():
     text = "good0 new1 new1:failed > new1"
     found = begun(followed(automatic=False), text, held())

@@ -39,9 +39,8 @@ def next_step(seen: Observation, limits: Limits) -> str:
     if nodes := hung(seen, limits):
         name = _name(nodes[0], seen)
         return f"read the log of {name}, which has dropped out; run `quorumshift replace {name}`"
-    if found := outage_of(seen, limits):
-        return _without_command(found, seen)
-    return _BLIND if is_down(seen, limits) else ""
+    found = outage_of(seen, limits)
+    return _without_command(found, seen) if found else ""
 
 
 def before_all(seen: Observation, limits: Limits) -> str:
@@ -49,6 +48,8 @@ def before_all(seen: Observation, limits: Limits) -> str:
     cluster, found = seen.facts.observation, outage_of(seen, limits)
     if limits.managed and (lost := find_lost_quorum(cluster)):
         return _recovery(lost, limits)
+    if limits.managed and is_down(seen, limits):
+        return _BLIND
     if not (found and found.waiting):
         return ""
     if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:

@@ -244,7 +244,8 @@ def _taking_over(record: Record, last: Record, event: Requested, at: Situation) 
     settled = {one.primary.id for one in at.services if not one.replaced}
     resumes = record.foreign and not event.automatic
     # A tool may bring its fix to one service after the other.
-    judged = (one for one in at.services if resumes or one.primary.id in last.bad)
+    retried = settled & {*last.suspects} if last.bad else set()
+    judged = (one for one in at.services if resumes or one.primary.id in retried)
     failed = (task.task for one in judged for task in one.failures(one.primary.id))
     return replace(
         record,
@@ -416,7 +417,9 @@ def _condemned(state: State, record: Record, event: Condemned, at: Situation) ->
     if record.status is Status.SUPERSEDED:
         return _with(state, record)
     others, turned = at.roll_back_others, record.status is Status.ROLLING_BACK
-    if turned and record.foreign and not others and not why_no_way_back(record, at):
+    unlock = state.unlocked(at.now)
+    hands_off = unlock or (record.foreign and not others)
+    if turned and hands_off and not why_no_way_back(record, at):
         # The way back is ECS's or its owner's, and is believed until a task shows otherwise.
         turning = (one for one in at.services if one.primary.id not in record.bad)
         back = {one.name: one.primary for one in turning}
@@ -424,7 +427,7 @@ def _condemned(state: State, record: Record, event: Condemned, at: Situation) ->
     record = replace(record, ended_by=record.ended_by or EndedBy.CHECK, message=event.why)
     allowed = not record.foreign or others or (event.urgent and others is None)
     needed = at.has_twins or (event.urgent and not record.restores)
-    if unlock := state.unlocked(at.now):
+    if unlock:
         why = f"{event.why.rstrip('. ')}. It is not rolled back, because {unlock.text}"
         return _with(state, _held(record, at, why))
     if allowed and (record.has_way_back(at.services) or needed or turned):
