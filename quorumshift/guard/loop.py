@@ -8,6 +8,8 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from botocore.exceptions import ClientError
+
 from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.deployment.approval import Pause
@@ -105,7 +107,9 @@ class Guard:
         while True:
             try:
                 poll, pause = self._iterate(poll)
-            except Transient as error:
+            except (Transient, ClientError) as error:
+                if isinstance(error, ClientError) and poll.unseen:
+                    raise  # one refusal may pass, as after a change in IAM; a second one does not
                 waited = int(self.clock.now() - poll.memory.began)
                 poll = poll.excusing(self.clock.now() - poll.at)
                 poll = replace(poll, at=self.clock.now(), waited=waited, unseen=str(error))

@@ -63,7 +63,8 @@ class Reporter:
             found = self._messages.unlocked(unlock)
         else:
             cause, found = f"relocked-{unlock.since:.0f}", self._messages.relocked(unlock)
-        if not self.alerter.sent.was_sent(cause):
+        sent, minute = self.alerter.sent, self.guard.clock.now() // 60
+        if not sent.was_sent(cause) and sent.claim(f"{cause}-{minute:.0f}"):  # several may run
             self.guard.store.journal(Unlock, "unlocks").write(unlock)
             self.alerter.notify_once(cause, found)
 

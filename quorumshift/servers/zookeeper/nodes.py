@@ -147,13 +147,13 @@ class Nodes:
             return nothing, None
         asked = list(dict.fromkeys(addresses))
         answers = dict(zip(asked, in_parallel(self.ask, asked), strict=True))
-        view, source = combine(answers)
+        view, source = combine(answers, static=not self._managed)
         # A member that answers and is no task must not be taken for dead, and removed.
         heard = {report.raft_id for report in view.reports.values()}
         silent = {one.address for one in view.members if one.raft_id not in heard} - answers.keys()
         if more := [one for one in silent if ip_address(one) and not has_port(asked[0])]:
             answers |= dict(zip(more, in_parallel(self.ask, more), strict=True))
-            view, source = combine(answers)
+            view, source = combine(answers, static=not self._managed)
         listed = {one.address for one in view.members}
         if source and ip_address(source.address) and not listed & view.reports.keys():
             why = (
@@ -250,7 +250,9 @@ def _obstacle(session: Session) -> str:
     return ""
 
 
-def combine(answers: Mapping[str, Status | NoStatus]) -> tuple[RaftView, Status | None]:
+def combine(
+    answers: Mapping[str, Status | NoStatus], *, static: bool = False
+) -> tuple[RaftView, Status | None]:
     """Return the view of these answers, and the server whose member list it has. Pure."""
     failed = [one for one in answers.values() if isinstance(one, NoStatus)]
     statuses = [one for one in answers.values() if isinstance(one, Status)]
@@ -282,7 +284,7 @@ def combine(answers: Mapping[str, Status | NoStatus]) -> tuple[RaftView, Status 
             f"Followers commit writes, but no server says that it leads ({'; '.join(idle)}). If "
             "that lasts, the leader serves no client: leaderServes=no is not supported."
         )
-    members = tuple(_members(source.ensemble, statuses))
+    members = tuple(_members(source.ensemble, statuses, static=static))
     unknown += [
         one.why_not_located()
         for one in members
@@ -292,12 +294,15 @@ def combine(answers: Mapping[str, Status | NoStatus]) -> tuple[RaftView, Status 
     return view, source
 
 
-def _members(ensemble: Ensemble, statuses: Sequence[Status]) -> Iterator[RaftMember]:
-    """The members. One that is not listed by its IP address is where it answers."""
+def _members(
+    ensemble: Ensemble, statuses: Sequence[Status], *, static: bool
+) -> Iterator[RaftMember]:
+    """The members. One that is not listed by its IP address is where it answers. So is a static
+    one: each server goes by its own file, and the stored list may be that of an earlier leader."""
     where = {one.raft_id: one.address for one in statuses}
     for raft_id, server in ensemble.servers.items():
         address = f"server.{raft_id}" if server.host in _ANY_ADDRESS else server.host
-        if raft_id in where and (not ip_address(address) or has_port(where[raft_id])):
+        if raft_id in where and (static or not ip_address(address) or has_port(where[raft_id])):
             address = where[raft_id]
         yield RaftMember(raft_id, address, RaftRole.VOTER if server.votes else RaftRole.LEARNER)
 
