@@ -154,7 +154,8 @@ class Guard:
         decision = decide(seen, replace(last, cache=cache), self.limits)
         lacks = cache.unsaved and stored is not None
         if not (thorough or (decision.only_waits(seen) and not lacks)):
-            last = replace(last, cache=cache, checks=decision.poll.checks)
+            found = decision.poll
+            last = replace(last, cache=cache, checks=found.checks, cluster=found.cluster)
             return self._iterate(last, thorough=True)
         if not (saved := self.deployments.save(stored, decision.state)):
             return replace(last, cache=cache, meaning=WAIT), _SOON  # decide again, on the new one

@@ -12,7 +12,18 @@ from quorumshift.guard.decisions.outage import Outage, outage, rescue
 from quorumshift.guard.decisions.unlocking import Unlock
 from tests.guard.observations import DOWN, LATER, UNLOCKED, observation, says
 from tests.guard.situations import services
-from tests.guard.test_decision import BAKES, BEGUN, MANAGED, ONE, decided, three, turned
+from tests.guard.test_decision import (
+    BAKES,
+    BEGUN,
+    MANAGED,
+    OLD,
+    ONE,
+    RESTORING,
+    STATIC,
+    decided,
+    three,
+    turned,
+)
 
 WAITS = "good0 > new1 | good0 > new1 | good0"
 DECLARED = {"cluster": {"membership": Membership.DECLARED}}
@@ -189,6 +200,17 @@ def test_a_deployment_ends_beside_a_node_that_hangs_and_is_none_of_its_own():
     assert phase(n1={**DOWN, **UNLOCKED}) is phase(n1=says(complaint="lags")) is Phase.REPLACING
     assert phase(n0=DOWN, leader="n1") is phase(**TWO) is Phase.REPLACING
     assert decided(text, known).poll.memory.inherited == before["inherited"]
+
+
+def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
+    def phase(known, since=940.0, limits=STATIC):
+        memory = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": since}
+        return decided(OLD, known, limits, memory=memory, n0=DOWN, **TWO).poll.phase
+
+    assert phase(turned()) is Phase.ROLLED_BACK
+    assert phase(turned(), 941.0) is phase(turned(), limits=MANAGED) is Phase.ROLLING_BACK
+    assert phase(three("good0 good0 good0", **RESTORING)) is Phase.DEPLOYED
+    assert phase(three("good0 - -")) is Phase.REPLACING
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ none where only a person can tell, as when a node may serve behind a fault of ou
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Node, quorum
@@ -86,7 +87,7 @@ def is_down(seen: Observation, limits: Limits) -> bool:
 def hung(seen: Observation, limits: Limits) -> list[Node]:
     """Return the nodes that hang or are cut off, whose task may be stopped at once, and which the
     guard does not replace itself. Only one that has answered has our lock, so none is starting."""
-    facts, cluster, record = seen.facts, seen.facts.observation, _unended(seen)
+    facts, cluster = seen.facts, seen.facts.observation
     if outage_of(seen, limits):
         spare = [node for node in known_broken(cluster, seen.services) if not node.report]
     elif facts.known and not cluster.unsupported:
@@ -95,9 +96,7 @@ def hung(seen: Observation, limits: Limits) -> list[Node]:
         spare = out if len(facts.health.healthy) >= needed else []
     else:
         return []
-    forward = record and record.status is Status.RUNNING and not record.restores
-    judged = record.targets if record and forward else {}
-    kept = (one for one in _marked(seen) if one.may_retire and one.name not in judged)
+    kept = (one for one in _marked(seen) if one.may_retire and one.name not in _judged(seen))
     current = {task for one in kept for task in one.current}
     return [n for n in spare if n.task in current and is_ours(n, cluster.at)]
 
@@ -125,7 +124,7 @@ def _without_command(found: Outage, seen: Observation) -> str:
     if found.gone:
         return f"stop no task, and read in ECS's events why {and_list(found.gone)} cannot start"
     logs = f"read the logs of {and_list(found.mute)}"
-    if seen.record and seen.record.status is Status.RUNNING:
+    if _judged(seen):
         return logs
     first = logs if found.leaderless else f"{_BLIND}, and {logs}"
     return f"{first}. If they are broken, deploy a fix in your usual way"
@@ -140,6 +139,13 @@ def _coming(seen: Observation) -> list[str]:
 
 def _unended(seen: Observation) -> Record | None:
     return seen.record if seen.record and seen.record.is_open else on_hold(seen)
+
+
+def _judged(seen: Observation) -> Collection[str]:
+    """The services whose new version the guard is judging."""
+    record = seen.record
+    forward = record and record.status is Status.RUNNING and not record.restores
+    return record.targets if record and forward else ()
 
 
 def _marked(seen: Observation) -> tuple[ServiceTasks, ...]:

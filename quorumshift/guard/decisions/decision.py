@@ -135,8 +135,7 @@ class _Decider:
         if self._finds_stragglers(record):
             self._remember(rolled_back_at=self.now, progress_at=self.now)
             return Decision(self.poll, self.state, Move(move.reason), rolls_back=True)
-        is_done = move.whole or (move.at_rest and self._only_others_are_down(record))
-        if gate is None and is_done and self._is_complete(record):
+        if self._is_done(record, move, gate) and self._is_complete(record):
             if waits := self._last_comparison():
                 self.poll = replace(self.poll, waits_for=waits.reason, rule=waits.rule)
                 return Decision(self.poll, self.state, waits)
@@ -432,21 +431,32 @@ class _Decider:
         twins = not limits.managed and any(one.runs_twice for one in late)
         return self.now - since >= (_SHOWS_SECONDS if twins else LAG_SECONDS / 2)
 
+    def _is_done(self, record: Record, move: Move, gate: Gate | None) -> bool:
+        """Whether the nodes need nothing more of this deployment. Nodes that are down for another
+        reason are not waited for: a new version needs a quorum beside them, the way back none."""
+        memory, facts = self.poll.memory, self.seen.facts
+        if gate is None and move.whole:
+            return True
+        if memory.fault or facts.observation.unsupported or not self._only_others_are_down(record):
+            return False
+        if memory.down_since is not None:
+            goes_back = (self.poll.is_rollback or record.restores) and not self.limits.managed
+            return goes_back and self.now - memory.down_since >= LAG_SECONDS
+        serves = gate is None and move.at_rest and not facts.observation.incomplete
+        return serves and self.now - memory.steady_since >= LAG_SECONDS
+
     def _only_others_are_down(self, record: Record) -> bool:
-        """Whether the cluster serves, and each node that is down has a task from before, which this
+        """Whether each node that is down hangs or is cut off, and has a task from before which this
         deployment does not replace. Neither waiting nor a rollback would mend that."""
-        seen, memory, facts = self.seen, self.poll.memory, self.seen.facts
-        cluster, healthy = facts.observation, facts.health.healthy
-        new = () if self.poll.is_rollback else verdict.new_nodes(seen, record, memory)
-        down = [node for node in cluster.nodes if node.task and node not in healthy]
+        seen, memory = self.seen, self.poll.memory
+        goes_back = self.poll.is_rollback or record.restores
+        new = () if goes_back else verdict.new_nodes(seen, record, memory)
+        nodes = (node for node in seen.facts.observation.nodes if node.task)
+        down = [node for node in nodes if node not in seen.facts.health.healthy]
         others = (n.task in (memory.inherited or ()) and is_ours(n, self.now) for n in down)
         staffed = all(len(one.tasks) == one.desired for one in seen.tasks)
-        serves = facts.known and not (
-            cluster.unsupported or cluster.incomplete or memory.down_since
-        )
-        lasts = self.now - memory.steady_since >= LAG_SECONDS
         blamed = any(node in new or (node.report and node.report.leader) for node in down)
-        return bool(down) and serves and staffed and lasts and all(others) and not blamed
+        return bool(down) and staffed and all(others) and not blamed
 
     def _is_complete(self, record: Record) -> bool:
         """Whether ECS has ended the deployment too. Until its last old task has stopped, it would

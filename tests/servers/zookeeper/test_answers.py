@@ -90,3 +90,9 @@ def test_a_follower_of_another_epoch_does_not_follow_this_leader():
 def test_two_leaders_leave_the_list_in_doubt():
     view = view_of(status(1, "leader"), status(2, "leader", epoch=2), status(3, "follower"))
     assert "different ensembles" in view.unknown[0]
+
+
+@pytest.mark.parametrize(("static", "address"), [(True, "10.0.0.4"), (False, "fd00::4")])
+def test_only_a_static_server_is_where_it_answers_whatever_the_list_says(static, address):
+    answers = {one.address: one for one in (status(1, "leader"), status(4, "observer"))}
+    assert combine(answers, static=static)[0].members[3].address == address

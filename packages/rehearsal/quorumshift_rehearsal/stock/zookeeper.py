@@ -10,6 +10,7 @@ import re
 import shutil
 import socket
 import sys
+import threading
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -30,6 +31,7 @@ from quorumshift_rehearsal.stock.base import (
 if TYPE_CHECKING:
     from awsstage.core.world import World
 
+_POLL_SECONDS = 0.1
 _DEBIAN = "/usr/share/zookeeper/bin"
 _JVM = (
     "-Xmx64m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData "
@@ -171,6 +173,8 @@ class Znodes(Store):
         retry = {"max_tries": -1, "delay": 0.05, "max_delay": 0.2}
         self._client = KazooClient(self._hosts(), connection_retry=retry)
         self._client.start()
+        self._closed = threading.Event()
+        threading.Thread(target=self._follow_names, daemon=True).start()
 
     async def put(self, key: str, value: str) -> None:
         """See ``Store``. The load writes each key once."""
@@ -188,15 +192,23 @@ class Znodes(Store):
 
     async def close(self) -> None:
         """See ``Store``."""
+        self._closed.set()
         await asyncio.to_thread(self._client.stop)
         self._client.close()
 
     def _hosts(self) -> list[str]:
         return [f"{address}:{CLIENT_PORT}" for address in self._addresses()]
 
+    def _follow_names(self) -> None:
+        """As if kazoo looked the names up at its next connection. It needs a thread: kazoo blocks
+        its caller once some hundred requests wait for a connection."""
+        while not self._closed.wait(_POLL_SECONDS):
+            if hosts := self._hosts():
+                self._client.set_hosts(hosts)
+
     async def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
-        if hosts := self._hosts():  # as if it looked the names up at its next connection
-            self._client.set_hosts(hosts)
+        while not self._client.connected:  # kazoo has no event for asyncio
+            await asyncio.sleep(_POLL_SECONDS)
         loop, done = asyncio.get_running_loop(), asyncio.Event()
         result = method(*arguments)
         result.rawlink(lambda _: loop.call_soon_threadsafe(done.set))
