@@ -4,13 +4,13 @@ a module with a subclass."""
 from __future__ import annotations
 
 import argparse
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 from quorumshift.domain.data import to_json
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.report.wrapping import width
@@ -24,6 +24,9 @@ if TYPE_CHECKING:
     from quorumshift.report.forecast import Change, PlanPreview
     from quorumshift.report.nodes import NodeRow
     from quorumshift.usecases.revisions import Choice
+
+Tasks = Mapping[str, Collection[str]]
+"""The name of an ECS service → its tasks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +51,10 @@ class Views:
 
     def hold(self) -> Hold | None:
         """The deployment that is held now."""
+        return None
+
+    def hung(self, pick: Callable[[ClusterObservation, Tasks], str | None]) -> Node | None:
+        """The node of the task that ``pick`` chooses, if it hangs and may stop at once."""
         return None
 
     def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:

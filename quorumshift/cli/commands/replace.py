@@ -6,6 +6,7 @@ import argparse
 import sys
 import time
 from datetime import UTC, datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed, default_name
@@ -16,9 +17,9 @@ from quorumshift.domain.errors import ChangeRefused, InvalidRequest, Observation
 
 if TYPE_CHECKING:
     from quorumshift.cli.service import Cluster
+    from quorumshift.cli.views import Tasks
     from quorumshift.domain.cluster.observation import ClusterObservation, Node, Replacement
     from quorumshift.domain.cluster.state import ClusterState
-    from quorumshift.guard.views.fleet import FleetState
 
 COMMAND = "replace"
 REPLACED = 0
@@ -66,7 +67,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.cluster.observation import Replacement
     from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of, task_id
 
-    if service.node_by_node and (node := _hung(service, options)):
+    if node := _hung(service, options):
         return _restart(service, node, options)
     if hold := service.views.hold():
         return say(COMMAND, f"nothing was changed: {hold.sentence}", ExitCode.REFUSED)
@@ -109,16 +110,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 def _hung(service: Service, options: argparse.Namespace) -> Node | None:
     """The named node, if it hangs and may stop at once. A reply may be lost, so two of three
     observations decide."""
-    from quorumshift.guard.decisions.advice import hung
-    from quorumshift.guard.views.fleet import as_the_guard_sees, observe_fleet
-
-    def look() -> Node | None:
-        state = observe_fleet(service)
-        if all(node.report and node.report.leader for node in state.seen.nodes):
-            return None
-        nodes = hung(*as_the_guard_sees(service, state.seen, state.services))
-        return next((node for node in nodes if node.task == _task_of(state, options)), None)
-
+    look = partial(service.views.hung, partial(_task_of, options))
     first, second = look(), look()
     if first and second:
         return second
@@ -164,7 +156,7 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.wrapping import folded
 
     state = observe_fleet(service)
-    task = _task_of(state, options)
+    task = _task_of(options, state.seen, state.tasks)
     its = next((one for one in state.services if task in one.tasks), None)
     if state.busy or its is None:
         why = f"{options.node} has no task that runs on, and ECS starts another by itself"
@@ -203,17 +195,16 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
     return REPLACED
 
 
-def _task_of(state: FleetState, options: argparse.Namespace) -> str | None:
+def _task_of(options: argparse.Namespace, seen: ClusterObservation, tasks: Tasks) -> str | None:
     """The task that the operator named, also as ``SERVICE`` or ``SERVICE/ID``; ``None``: the node
     has none. Raises ``InvalidRequest``."""
     from quorumshift.report.nodes import is_named
 
     name, _, start = options.node.partition("/")
-    for service in state.services:
-        tasks = [task for task in service.tasks if not start or is_named(task, start)]
-        if service.name == name and (tasks or not start):
-            return min(tasks, default=None)
-    return _find(state.seen, options).task
+    named = [task for task in tasks.get(name, ()) if not start or is_named(task, start)]
+    if name in tasks and (named or not start):
+        return min(named, default=None)
+    return _find(seen, options).task
 
 
 def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Namespace) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, cast
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, cast
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.functions import error_code
 from quorumshift.cli.service import Cluster, Service
-from quorumshift.cli.views import Order, Views
+from quorumshift.cli.views import Order, Tasks, Views
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.approval import PAUSES
@@ -20,7 +20,7 @@ from quorumshift.domain.errors import InvalidRequest, MissingResource, Observati
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.decisions.advice import next_step, on_hold, with_advice
+from quorumshift.guard.decisions.advice import hung, next_step, on_hold, with_advice
 from quorumshift.guard.decisions.gaps import gaps_of_growth
 from quorumshift.guard.views import plan
 from quorumshift.guard.views.execution import MARK
@@ -37,7 +37,7 @@ from quorumshift.report.plan import as_json
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
-    from quorumshift.domain.cluster.observation import ClusterObservation
+    from quorumshift.domain.cluster.observation import ClusterObservation, Node
     from quorumshift.domain.cluster.policy import Policy
     from quorumshift.domain.recovery.gaps import Gap
     from quorumshift.domain.request.preview import Preview
@@ -58,6 +58,13 @@ class GuardViews(Views):
 
     def hold(self) -> Hold | None:
         return self._reader.hold()
+
+    def hung(self, pick: Callable[[ClusterObservation, Tasks], str | None]) -> Node | None:
+        state = observe_fleet(self.service)
+        if all(node.report and node.report.leader for node in state.seen.nodes):
+            return None
+        nodes = hung(*as_the_guard_sees(self.service, state.seen, state.services))
+        return next((node for node in nodes if node.task == pick(state.seen, state.tasks)), None)
 
     def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
         return self._reader.serving(healthy)

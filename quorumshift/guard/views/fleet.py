@@ -38,6 +38,11 @@ class FleetState:
     lock_minutes: int | None = None
     """For how long the deployed functions lock; ``None``: they do not say."""
 
+    @property
+    def tasks(self) -> dict[str, Collection[str]]:
+        """The name of each service → its tasks."""
+        return {service.name: service.tasks for service in self.services}
+
 
 def reader_of(service: Service) -> NodeByNode:
     """Return what reads the guard's state. The service's engine must be the guard's."""

@@ -104,7 +104,9 @@ def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, m
         ("static,outside", "twins@200", "Deployed RolledBack"),
         # A hold that begins in the middle of a swap left a voter unlocked.
         ("each,outside,older", "skip@46.9 stop:deploy@47.9", "ABORTED Skipped"),
-        ("each,outside,deaf,older", "denied@904 outage:all@75.4+10657.6", "Held"),
+        ("each,outside,deaf,older", "alarm@10800+900 outage:all@75.4+10657.6", "Held"),
+        # One refused call ended a deployment.
+        ("each,outside,deaf,older", "denied@904 outage:all@75.4+10657.6", "Deployed"),
         # ECS's rollback of one service was called a rollback of all.
         ("static,outside,older", "stop:deployment@74.3", "Held"),
         # Nodes were replaced while ECS protected too few tasks.
