@@ -50,7 +50,8 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (ONE, three(), {"n2": DOWN}, ""),  # the guard judges it
         (OLD, None, TWO, "`quorumshift doctor`"),
         (OLD, None, {**SAID, "n1": STARTS, "n2": STARTS}, "s2. If they are broken, deploy a fix"),
-        ("new1 | new1 | new1", three(), SAID, "read the logs of s1 and s2"),
+        ("new1 | new1 | new1", three(), SAID, "s2. If they are broken, deploy a fix"),
+        ("new1 | new1 | new1", three(), {**SAID, "n1": STARTS}, "read the logs of s1 and s2"),
         ("good0 | > good0 | > good0", None, {}, "why s1 and s2 cannot start"),
         (OLD, None, {"state": UNLOCK}, "`quorumshift resume`"),
         (OLD, None, {"state": UNLOCK, **TWO}, "`quorumshift resume`"),

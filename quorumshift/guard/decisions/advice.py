@@ -53,7 +53,7 @@ def before_all(seen: Observation, limits: Limits) -> str:
         return _BLIND
     if not (found and found.waiting):
         return ""
-    if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:
+    if (coming := starting(seen)) and known_broken(cluster, seen.services) and not found.gone:
         return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
     return (
         f"if the deployment that waits is the fix, run `quorumshift unlock "
@@ -124,14 +124,14 @@ def _without_command(found: Outage, seen: Observation) -> str:
     if found.gone:
         return f"stop no task, and read in ECS's events why {and_list(found.gone)} cannot start"
     logs = f"read the logs of {and_list(found.mute)}"
-    if _judged(seen):
+    if _judged(seen) and starting(seen):
         return logs
     first = logs if found.leaderless else f"{_BLIND}, and {logs}"
     return f"{first}. If they are broken, deploy a fix in your usual way"
 
 
-def _coming(seen: Observation) -> list[str]:
-    """The services whose new task has not answered yet. If it never does, the version is no fix."""
+def starting(seen: Observation) -> list[str]:
+    """Return the services whose new task has never answered."""
     cluster = seen.facts.observation
     mute = {n.task for n in cluster.nodes if not (n.report or is_ours(n, cluster.at))}
     return [one.name for one in seen.tasks if one.current & mute]

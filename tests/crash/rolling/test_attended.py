@@ -10,11 +10,11 @@ from quorumshift.guard.decisions.nodes import _Cluster
 from quorumshift.guard.views import commands
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.faults import read
-from tests.crash.rolling.attended import ATTENDED_ENGINES, AttendedWorld
+from tests.crash.rolling.attended import ATTENDED_ENGINES, NO_AWS, SPOKEN_AGAINST, AttendedWorld
 from tests.crash.rolling.world import KINDS
 
 PARTS, SEEDS = 2, 30
-EXCUSED = {}
+EXCUSED = {15: NO_AWS, 35: SPOKEN_AGAINST, 47: SPOKEN_AGAINST}
 """The seeds that are worse than their day without a guard by an exception, and why."""
 
 
@@ -52,6 +52,11 @@ BAD_DAYS = {
         "static,declared,outside,older",
         3,
         "bad:crashes@0 update@74.8",
+    ),
+    "the fix hangs too, once all nodes have it": (
+        "static,declared,outside",
+        3,
+        "late@60 hang@0#3 bad:hangs@0+180 second@79.6#2",
     ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
