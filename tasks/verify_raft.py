@@ -29,6 +29,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         if other is None:
             raise
         raise DeploymentActive(
-            f"deployment {other} is running and moves the votes: {error}. Wait until it has "
-            "ended, or stop it, then deploy again"
+            f"deployment {other} is running and moves the votes: {str(error).rstrip('.')}. Wait "
+            "until it has ended, or stop it, then deploy again"
         ) from error

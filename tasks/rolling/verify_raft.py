@@ -7,6 +7,7 @@ from typing import Any
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ClusterUnsafe
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.guard.decisions.advice import takes_a_fix
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.starting import continues
 from tasks.rolling.wiring import deployments, guard
@@ -18,8 +19,9 @@ from tasks.wiring import answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.verification``. A deployment that has begun, or that repairs something, needs no
     healthy cluster: each release is checked by itself."""
-    facts = guard().observe(State()).facts
-    if continues(deployments(), DeployState.read(event)):
+    seen = (own := guard()).observe(State())
+    facts = seen.facts
+    if takes_a_fix(seen, own.limits) or continues(deployments(), DeployState.read(event)):
         return dict(to_json(facts.verdict))
     if facts.known and facts.observation.unsupported:
         raise ClusterUnsafe(f"the Raft check failed: {facts.verdict.sentence}")

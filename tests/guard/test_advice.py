@@ -8,7 +8,7 @@ from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.advice import next_step, with_advice
+from quorumshift.guard.decisions.advice import next_step, takes_a_fix, with_advice
 from quorumshift.guard.decisions.gaps import gaps_of
 from quorumshift.guard.decisions.identity import Identity, outsiders, sparing
 from quorumshift.guard.decisions.record import Status
@@ -67,6 +67,23 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
 def test_the_next_step_for_static_nodes(text, known, keys, said):
     found = advice(text, known, **keys)
     assert (said in found, bool(found), "`" in found) == (True, bool(said), "`" in said), found
+
+
+@pytest.mark.parametrize(
+    ("keys", "state", "takes"),
+    [
+        ({"n1": DOWN}, {}, False),
+        ({"n1": DOWN}, UNLOCK, True),
+        (TWO, {}, True),
+        ({**TWO, "n1": STARTS}, {}, False),
+        ({**SAID, "n1": STARTS}, {}, True),
+    ],
+)
+def test_a_deployment_may_begin_in_an_outage_unless_it_could_stop_nodes_that_serve(
+    keys, state, takes
+):
+    seen = observation(OLD, None, desired=1, **keys)
+    assert takes_a_fix(replace(seen, state=replace(seen.state, **state)), STATIC) is takes
 
 
 def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():

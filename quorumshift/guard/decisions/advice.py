@@ -84,6 +84,14 @@ def is_down(seen: Observation, limits: Limits) -> bool:
     return bool(find_lost_quorum(cluster) or blind) and not cluster.unsupported
 
 
+def takes_a_fix(seen: Observation, limits: Limits) -> bool:
+    """Whether a deployment may begin although the cluster is not healthy. Nodes that only we do
+    not reach must be locked, or ECS would stop them all at once."""
+    cluster, found = seen.facts.observation, outage_of(seen, limits)
+    locked = all(is_ours(node, cluster.at) for node in cluster.nodes if node.task)
+    return bool(seen.unlock or (found and (found.leaderless or locked)))
+
+
 def hung(seen: Observation, limits: Limits) -> list[Node]:
     """Return the nodes that hang or are cut off, whose task may be stopped at once, and which the
     guard does not replace itself. Only one that has answered has our lock, so none is starting."""

@@ -20,7 +20,7 @@ from quorumshift.domain.errors import InvalidRequest, MissingResource, Observati
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.decisions.advice import hung, next_step, on_hold, with_advice
+from quorumshift.guard.decisions.advice import hung, next_step, on_hold, takes_a_fix, with_advice
 from quorumshift.guard.decisions.gaps import gaps_of_growth
 from quorumshift.guard.views import plan
 from quorumshift.guard.views.execution import MARK
@@ -190,6 +190,8 @@ class GuardViews(Views):
             return Order(busy=state.busy)
         verdict = Cluster(service).verdict(state.seen)
         sick = verdict.decision is not Decision.PROCEED
+        if sick and takes_a_fix(*as_the_guard_sees(service, state.seen, state.services)):
+            return Order(waits=[f"`quorumshift status` says if it needs you: {verdict.sentence}"])
         if sick and self.repairs(request) and not state.seen.unsupported:
             return Order(waits=[f"a node that is not healthy goes first: {verdict.sentence}"])
         if verdict.decision is Decision.ABORT:

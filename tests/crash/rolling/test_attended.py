@@ -28,6 +28,8 @@ def day(engine, faults, size=3):
     [
         ("static,outside", "late@60 hang@0#2", []),
         ("static,outside", "late@60 hang@0#3", ["unlock node-1 node-2 node-3", "resume"]),
+        ("static", "late@60 hang@0#2", []),
+        ("static", "late@60 hang@0#3", ["unlock node-1 node-2 node-3", "resume"]),
     ],
 )
 def test_a_fix_gets_in(engine, faults, typed):

@@ -103,6 +103,17 @@ def test_replace_restarts_a_node_that_hangs(tmp_path, how):
         assert (len(at.world.watcher.voting()), at.revisions()) == (3, OLD)
 
 
+def test_deploy_takes_a_fix_while_most_nodes_hang(tmp_path):
+    with terminal("static", tmp_path) as at:
+        at.wait(700)
+        at.world.deeds.do(Fault(HANG, 0, which=2))
+        at.wait(30)
+        at.json(0, f"deploy --image sha256:{'a' * 64} --yes")
+        assert len(at.world.watcher.voting()) == 3
+        assert not set(at.revisions()) & set(OLD)
+        at.world.watcher.wrong.clear()
+
+
 def test_a_node_that_loads_for_longer_than_it_may_is_waited_for(tmp_path):
     with terminal("static,outside,unbaked", tmp_path) as at:
         world, observe = at.world, at.world._observe
