@@ -72,6 +72,12 @@ def test_our_updates_are_noted():
     assert found.before == {"s0": "arn/app:1", "s1": "arn/app:5"}
 
 
+@pytest.mark.parametrize(("known", "sent"), [("", "pin3"), ("pin2", "pin3"), ("pin3", "pin2")])
+def test_our_last_deployment_of_a_pinned_revision_is_noted_at_once(known, sent):
+    back = Updated("r-1", each(target, sent), back=True)
+    assert outcome(turned(), back, "pin4", pins=known).state.pins == each(target, "pin3")
+
+
 @pytest.mark.parametrize(
     ("last", "text", "tried"),
     [

@@ -83,6 +83,13 @@ def test_in_the_first_half_minute_of_a_rollback_it_may_be_our_own(status, later,
     assert known.asks_for_tag(service("pin2")) is asks
 
 
+@pytest.mark.parametrize(("later", "ours"), [(29, "pin1"), (30, "pin2")])
+def test_one_that_follows_ours_so_soon_does_not_take_its_place(later, ours):
+    pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
+    known = replace(state(record=record(back="pin2")), pins=pins)
+    assert known.knowing(services("pin2")).pins["s0"].id == ours
+
+
 def test_a_revert_is_recognised_by_the_versions_that_nobody_has_undone():
     moved, older = version("moved0"), version("older0")
     known = state("good3", "new2!", "moved1", "older0")

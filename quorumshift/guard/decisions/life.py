@@ -115,6 +115,8 @@ def _of_deployment(state: State, record: Record, event: OfDeployment, at: Situat
         case Updated():
             before = {**record.before, **{n: one.revision for n, one in event.targets.items()}}
             record = replace(record, before=before, back={**record.back, **event.targets})
+            sent = sorted((*state.pins.items(), *event.targets.items()), key=lambda one: one[1].at)
+            state = replace(state, pins=dict(sent))
         case Observed():
             record = _following(state, record, event, at)
         case Completed() if record.is_open:

@@ -15,6 +15,8 @@ from quorumshift.guard.decisions.watch import Watch
 
 _MOST_EARLIER, _MOST_IMAGES = 10, 500
 """So many earlier versions are kept, with so many images in all: an item may have 400 KB."""
+_TWICE_SECONDS = LAG_SECONDS / 2
+"""Within this time a command and an execution may both send a service back."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,8 +97,8 @@ class State:
         if not (pin and version.is_pinned and primary.at > pin.at):
             return False
         rolls_back = self.record and self.record.status is Status.ROLLING_BACK
-        if rolls_back and primary.at - pin.at < LAG_SECONDS / 2:
-            return False  # a command and an execution may both have sent our own
+        if rolls_back and primary.at - pin.at < _TWICE_SECONDS:
+            return False
         good = {one.digest for one in self.good.get(service.name, version).images}
         pinned = {one.digest for one in version.images if one.pinned}
         return primary.revision == pin.revision or pinned <= good
@@ -169,9 +171,12 @@ class State:
     def _pin(self, service: ServiceState) -> Target | None:
         primary, record = service.primary, self.record
         ours = {self.good[service.name].deployment}
+        pin = self.pins.get(service.name)
         if record:
-            made = (record.back, {} if record.foreign else record.targets)
+            # ``back`` takes in any deployment that follows ours so soon, also somebody's fix.
+            soon = pin and primary.at - pin.at < _TWICE_SECONDS
+            made = ({} if soon else record.back, {} if record.foreign else record.targets)
             ours |= {one[service.name].id for one in made if service.name in one}
         if not service.version.is_pinned:
             return None
-        return primary if primary.id in ours else self.pins.get(service.name)
+        return primary if primary.id in ours else pin

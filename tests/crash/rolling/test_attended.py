@@ -60,6 +60,11 @@ BAD_DAYS = {
         3,
         "late@60 hang@0#3 bad:hangs@0+180 second@79.6#2",
     ),
+    "the fix is forced under the same tag just as the rollback begins": (
+        "static,outside,forced",
+        5,
+        "hang@0#1 bad:crashes@0 update@75.4",
+    ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 
