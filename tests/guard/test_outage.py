@@ -8,7 +8,7 @@ from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase
 from quorumshift.guard.decisions.memory import WAIT, Bake, DoneStep, Loading, Trouble
-from quorumshift.guard.decisions.outage import Outage, outage, rescue
+from quorumshift.guard.decisions.outage import RESCUED, Outage, outage, rescue
 from quorumshift.guard.decisions.unlocking import Unlock
 from tests.guard.observations import DOWN, LATER, UNLOCKED, observation, says
 from tests.guard.situations import services
@@ -127,6 +127,30 @@ def test_but_only_in_a_lasting_outage_that_is_not_the_versions_and_with_nobody_a
     for at, node in ((971.0, None), (970.0, "n1")):
         last = (DoneStep(at, StepKind.RELEASE, "n2", ""),)
         assert released(poll={"steps": last}, **SAID) == node
+
+
+@pytest.mark.parametrize(
+    ("last", "known", "others", "step"),
+    [
+        (DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED), three(), STALLED, None),
+        (DoneStep(940.0, StepKind.RELEASE, "n0", RESCUED), three(), STALLED, StepKind.LOCK),
+        (DoneStep(941.0, StepKind.RELEASE, "n1", RESCUED), three(), STALLED, StepKind.LOCK),
+        (DoneStep(941.0, StepKind.RELEASE, "n0", ""), three(), STALLED, StepKind.LOCK),
+        (
+            DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED),
+            three(bad=("new1",)),
+            STALLED,
+            StepKind.LOCK,
+        ),
+        (DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED), three(paused="kim"), {}, StepKind.LOCK),
+    ],
+)
+def test_one_that_still_answers_is_not_locked_again_before_ecs_can_stop_it(
+    last, known, others, step
+):
+    keys = {**others, "n0": {**others.get("n0", {}), **UNLOCKED}}
+    found = decided(BEGUN, known, memory=LASTS, poll={"steps": (last,)}, **keys).move.step
+    assert (found and found.kind) is step
 
 
 def test_a_rollback_releases_the_broken_nodes_of_the_bad_version():

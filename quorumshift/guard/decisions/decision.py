@@ -33,7 +33,7 @@ from quorumshift.guard.decisions.memory import (
     Poll,
 )
 from quorumshift.guard.decisions.nodes import Move, next_move
-from quorumshift.guard.decisions.outage import LASTING_SECONDS, rescue
+from quorumshift.guard.decisions.outage import LASTING_SECONDS, RESCUED, rescue
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
 from quorumshift.guard.decisions.services import ServiceTasks, unsettled
 from quorumshift.guard.decisions.state import State
@@ -318,7 +318,7 @@ class _Decider:
         if record:
             condemned = poll.memory.fault and not poll.is_rollback
             known = life.rolling_back(record, seen.services) if condemned else record
-            each = known.marking(each, seen.services)
+            each = self._keeping_rescued(known.marking(each, seen.services))
         compared = poll.memory.copies
         odd = compared.odd if compared else ()
         proving = [str(node.task) for node in self._proving(record)] if record else []
@@ -367,6 +367,17 @@ class _Decider:
             return None
         new = verdict.new_nodes(seen, record, poll.memory)
         return rescue(seen.facts.observation, seen.services, each, new)
+
+    def _keeping_rescued(self, each: Sequence[ServiceTasks]) -> tuple[ServiceTasks, ...]:
+        """A broken node may still answer as a voter. Locked again at once, it would never stop."""
+        recent = (one for one in self.poll.steps if self.now - one.at < LAG_SECONDS)
+        addresses = {one.address for one in recent if one.reason == RESCUED}
+        nodes = self.seen.facts.observation.nodes if self.poll.memory.down_since else ()
+        tasks = {n.task for n in nodes if n.address in addresses and not is_ours(n, self.now)}
+        return tuple(
+            replace(one, unlocked=one.unlocked | (one.outdated & tasks)) if one.may_retire else one
+            for one in each
+        )
 
     def _skips(self, waits: Move) -> bool:
         """Whether the operator lets it pass the result of a comparison. It is still made."""

@@ -18,6 +18,7 @@ from quorumshift.guard.decisions.services import Services, ServiceTasks
 
 LASTING_SECONDS = 30.0
 """An election, or the restart of a server, is over sooner."""
+RESCUED = "The cluster is down, this node is broken, and its data outlive its task."
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,8 +105,7 @@ def rescue(
     due = {task for one in each if one.may_retire and one.name in lasting for task in one.outdated}
     for node in known_broken(seen, services):
         if node.task in due and not is_pinned(node, seen.at):
-            why = "The cluster is down, this node is broken, and its data outlive its task."
-            return lock_step(StepKind.RELEASE, [node], why)
+            return lock_step(StepKind.RELEASE, [node], RESCUED)
     return None
 
 

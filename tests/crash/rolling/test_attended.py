@@ -65,6 +65,7 @@ BAD_DAYS = {
         5,
         "hang@0#1 bad:crashes@0 update@75.4",
     ),
+    "all voters answer, and none reaches another": ("static,outside,one-way", 5, "cut@0#5"),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 
