@@ -93,7 +93,7 @@ def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
     another = "give one of them another name"
     yield "service.name", configuration.service.name, another
     # Even in two clusters: the log of the hooks and the metrics use this name.
-    yield "names.service", names.service, another
+    yield "names.service", names.store, another
     for service in configuration.ecs_services:
         yield "an ECS service", f"{names.cluster}/{service}", "only one file may describe it"
     yield "names.family", names.family, another

@@ -101,6 +101,8 @@ class SecurityGroups(Construct):
         self.functions = self._group(
             "Functions", adopt.functions_security_group, "functions of the deployment"
         )
+        others = {*adopt.other_security_groups} - {adopt.tasks_security_group}
+        self._nodes = [self.tasks, *(self._group(one, one, "tasks") for one in sorted(others))]
         self._open_tasks(configuration)
         if not self.balancer_id:
             for peer in map(ec2.Peer.ipv4, ranges if self._is_made(self.tasks) else ()):
@@ -132,22 +134,27 @@ class SecurityGroups(Construct):
                 self._allow(self.balancer, self.tasks, port, "load balancer")
                 self._allow(self.functions, self.tasks, port, "health checks of hooks")
             elif port == service.port and any(check.path for check in configuration.checks):
-                self._allow(self.functions, self.tasks, port, "checks of a new node")
+                self._admit_functions(port, "checks of a new node")
         for port in (raft.port, *configuration.peer_ports):
             self._allow(self.tasks, self.tasks, port, "Raft between tasks")
         kind = registry.server_kind(raft.dialect)
         if kind.gossips and self._is_made(self.tasks):
             for port in kind.more_peer_ports(configuration):
                 self.tasks.connections.allow_internally(ec2.Port.udp(port), "gossip between tasks")
-        self._allow(self.functions, self.tasks, raft.port, "Raft observation and handover")
+        self._admit_functions(raft.port, "Raft observation and handover")
         if (ports := configuration.adopt.host_range) and self._is_made(self.functions):
-            self.tasks.add_ingress_rule(self.functions, ec2.Port.tcp_range(*ports), "host ports")
+            for group in self._nodes:
+                group.add_ingress_rule(self.functions, ec2.Port.tcp_range(*ports), "host ports")
         for port in configuration.snapshot_ports:
-            self._allow(self.functions, self.tasks, port, "snapshots")
+            self._admit_functions(port, "snapshots")
         for port in raft.recovery_ports:
-            self._allow(self.functions, self.tasks, port, "recovery of a lost quorum")
+            self._admit_functions(port, "recovery of a lost quorum")
         if raft.bootstrap_port not in {0, raft.recovery_port}:
-            self._allow(self.functions, self.tasks, raft.bootstrap_port, "bootstrap")
+            self._admit_functions(raft.bootstrap_port, "bootstrap")
+
+    def _admit_functions(self, port: int, what: str) -> None:
+        for group in self._nodes:
+            self._allow(self.functions, group, port, what)
 
     def _open_listeners(self, configuration: Configuration, outgoing: Iterable[str]) -> None:
         """Open the production listener to users, if the load balancer is created here. The owner of

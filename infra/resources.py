@@ -182,6 +182,6 @@ def stack_properties(configuration: Configuration, part: str, what: str) -> Stac
     return {
         "stack_name": f"{service.name}-{part}",
         "description": f"Service {service.name}: {what}",
-        "tags": {"service": service.name, "environment": environment.name},
+        "tags": {"service": service.name, "environment": environment.name, **environment.tags},
         "termination_protection": environment.is_kept,
     }

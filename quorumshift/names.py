@@ -35,8 +35,14 @@ PING = {"quorumshift": "ping"}
 """The event that keeps a function active. The handler returns at once."""
 WATCH = "watch"
 """How the name of an execution begins that only observes the voters after a deployment."""
+GUARDS = "the guard of its rolling deployments"
+"""How the description of a guard's stack ends, in every release."""
+STORED, PLACE = "quorumshift:configuration", "quorumshift:path"
+"""The metadata with a guard's configuration, and with the path of its stack in the CDK app."""
 MIGRATE = "migrate"
 """The key of the event with which a stack has the guard's reconciler fill and try its table."""
+FIRST = "first"
+"""A further key of that event: the stack is new, so the evidence log is an earlier guard's."""
 
 
 def kebab(state: str) -> str:
@@ -70,12 +76,28 @@ class Names:
     deployment_group: str = ""
     repository: str = ""
     topic: str = ""
+    by_guard: bool = False
 
     def __post_init__(self) -> None:
         own = {"cluster": f"{self.root}-cluster", "topic": f"{self.root}-deployments"}
         for name in fields(self):
-            if not getattr(self, name.name):
+            if getattr(self, name.name) == "":
                 object.__setattr__(self, name.name, own.get(name.name, self.root))
+
+    @property
+    def guard(self) -> str:
+        """``root``, if it names the tables, the evidence log and the metrics too; else empty."""
+        return self.root if self.by_guard else ""
+
+    @property
+    def store(self) -> str:
+        """The name in those of the tables, the evidence log and the metrics."""
+        return self.guard or self.service
+
+    @property
+    def stack(self) -> str:
+        """The stack that deploys or guards the service."""
+        return f"{self.root}-deployment"
 
     @property
     def project(self) -> str:

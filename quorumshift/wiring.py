@@ -443,7 +443,7 @@ class Wiring:
         return Bootstrapper(
             service=settings.service,
             observer=self.observer,
-            store=BootstrapTable(self.client("dynamodb"), bootstrap_table(settings.service)),
+            store=BootstrapTable(self.client("dynamodb"), bootstrap_table(settings.store)),
             tasks=BootstrapPort(settings.bootstrap_port),
             notifier=self.notifier,
             sent=self.sent,

@@ -46,4 +46,4 @@ def run_and_report(reconcile: Callable[[], PeriodicResult], context: object) -> 
 
 def _count(gaps: int) -> None:
     w = wiring()
-    print(as_json(embedded(w.settings.service, w.clock.now(), {METRIC: gaps}), indent=None))
+    print(as_json(embedded(w.settings.store, w.clock.now(), {METRIC: gaps}), indent=None))

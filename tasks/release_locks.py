@@ -65,7 +65,9 @@ def _migrate(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
     if event["RequestType"] != "Create":
         return ""
     lambdas = w.client("lambda", _MIGRATE_SECONDS)
-    why = one_line(why_not_migrated(lambdas, given["Migrator"], w.clock, int(given["Seconds"])))
+    first = custom_resource.is_being_created(w.client("cloudformation"), event["StackId"])
+    seconds = int(given["Seconds"])
+    why = one_line(why_not_migrated(lambdas, given["Migrator"], w.clock, seconds, first=first))
     return why and f"{why}. Then install again."
 
 

@@ -74,7 +74,8 @@ def hook_answers() -> HookAnswers:
 
 def evidence() -> Evidence:
     """The log of the hooks' results. Needs the service's name and no other setting."""
-    return evidence_of(client, os.environ.get(f"{PREFIX}SERVICE", "unknown"))
+    name = os.environ.get(f"{PREFIX}GUARD") or os.environ.get(f"{PREFIX}SERVICE", "unknown")
+    return evidence_of(client, name)
 
 
 def patience(context: object) -> RetryBudget:

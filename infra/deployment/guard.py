@@ -33,7 +33,7 @@ from infra.packaging.packages import Artifacts
 from infra.permissions.grants import Arns
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration
-from quorumshift.names import KEEP, RECONCILE, RELEASE_LOCKS, SLACK
+from quorumshift.names import GUARDS, KEEP, RECONCILE, RELEASE_LOCKS, SLACK
 from quorumshift.states import OBSERVE
 
 _SERVICE_EVENTS = (SERVICE_ACTION, "ECS Deployment State Change")
@@ -61,7 +61,7 @@ class GuardStack(Stack):
         super().__init__(
             scope,
             f"{configuration.service.name}-deployment",
-            **stack_properties(configuration, "deployment", "the guard of its rolling deployments"),
+            **stack_properties(configuration, "deployment", GUARDS),
         )
         names = configuration.names
         arns = Arns(self, names, configuration.cluster.services)
@@ -79,7 +79,7 @@ class GuardStack(Stack):
             GitHubRole(self, configuration, names, arns, service.task_roles)
         if configuration.raft.bootstrap_port:
             BootstrapTable(self, names)
-        table = GuardTable(self, names)
+        table = GuardTable(self, configuration)
         log = evidence_log(self, configuration, adopted=configuration.adopt.service)
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""

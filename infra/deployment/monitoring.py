@@ -277,7 +277,7 @@ class OperatingAlarms(Construct):
             cloudwatch.Metric(
                 namespace=NAMESPACE,
                 metric_name=METRIC,
-                dimensions_map={DIMENSION: names.service},
+                dimensions_map={DIMENSION: names.store},
                 statistic="Maximum",
                 period=Duration.seconds(EVERY_SECONDS),
             ),
@@ -357,7 +357,7 @@ class Dashboard(Construct):
 
     def _words(self, *, has_hooks: bool) -> str:
         """Write the dashboard's text. Its links stay in CloudWatch, so any partition works."""
-        group = quote(evidence_group(self._names.service), safe="").replace("%", "$25")
+        group = quote(evidence_group(self._names.store), safe="").replace("%", "$25")
         machines = f"State machine: `{self._names.deploy}`. [Evidence]"
         if has_hooks:
             both = f"`{self._names.deploy}`, `{self._names.handover}`"
@@ -388,7 +388,7 @@ class Dashboard(Construct):
         return cloudwatch.Metric(
             namespace=polled.NAMESPACE,
             metric_name=metric,
-            dimensions_map={polled.DIMENSION: self._names.service},
+            dimensions_map={polled.DIMENSION: self._names.store},
             statistic=statistic,
             period=_PERIOD,
         )

@@ -10,8 +10,9 @@ from constructs import Construct
 
 from infra.permissions.roles import accept
 from quorumshift.config import Configuration
+from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table
-from quorumshift.names import Names
+from quorumshift.names import PLACE, STORED, Names
 
 
 def evidence_log(scope: Construct, configuration: Configuration, *, adopted: bool) -> logs.LogGroup:
@@ -23,7 +24,7 @@ def evidence_log(scope: Construct, configuration: Configuration, *, adopted: boo
         # CloudFormation would delete it. With another id it first has to create this log group,
         # finds the name taken, and rolls back before it removes anything.
         "EvidenceOfAnAdoptedService" if adopted else "Evidence",
-        log_group_name=evidence_group(configuration.names.service),
+        log_group_name=evidence_group(configuration.names.store),
         retention=logs.RetentionDays.THREE_MONTHS,  # as long as CodeDeploy keeps a deployment
         # Not if the stack is rolled back while it is made: the next try needs the name.
         removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE if kept else RemovalPolicy.DESTROY,
@@ -36,17 +37,20 @@ class BootstrapTable(Construct):
 
     def __init__(self, scope: Construct, names: Names) -> None:
         super().__init__(scope, "Bootstrap")
-        table = _table(self, bootstrap_table(names.service))
+        table = _table(self, bootstrap_table(names.store))
         accept(table, "DDB3", "an older version of its one item must never come back")
 
 
 class GuardTable(Construct):
     """The table with all that a guard remembers. It is deleted with its stack: the next guard
-    begins with what runs then."""
+    begins with what runs then. Its metadata has the configuration, because CloudFormation does not
+    update a stack for the metadata of its template."""
 
-    def __init__(self, scope: Construct, names: Names) -> None:
+    def __init__(self, scope: Construct, configuration: Configuration) -> None:
         super().__init__(scope, "State")
-        table = _table(self, guard_table(names.service))
+        table = _table(self, guard_table(configuration.names.store))
+        table.add_metadata(STORED, as_stored(configuration))
+        table.add_metadata(PLACE, scope.node.path)
         accept(table, "DDB3", "an older state would be wrong, and the log has its audit trail")
 
 

@@ -44,6 +44,12 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "logs:GetLogEvents",
         ("watch", "verify"),
     ),
+    ("list",): Needs(
+        "cloudformation:DescribeStacks lambda:GetFunction InvokeFunction ecs:ListClusters "
+        "ListServices DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
+        "dynamodb:GetItem logs:GetLogEvents",
+        note="It invokes only each `<name>-observe`.",
+    ),
     ("wait",): Needs("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
     ("deploy", "rollback", "resume"): Needs(
         "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
@@ -90,7 +96,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "DescribeContainerInstances ec2:DescribeSubnets DescribeInstances "
         "elasticloadbalancing:DescribeTargetGroups DescribeLoadBalancers DescribeListeners "
         "DescribeRules codedeploy:ListApplications ListDeploymentGroups GetDeploymentGroup "
-        "GetDeploymentConfig GetApplicationRevision cloudformation:DescribeStacks",
+        "GetDeploymentConfig GetApplicationRevision cloudformation:DescribeStacks GetTemplate",
         note="Only with `--from-service`.",
     ),
     # Each query of the doctor declares its own actions (`quorumshift.doctor.queries`).
@@ -101,11 +107,12 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ("install", "uninstall"): Needs(
         "cloudformation:DescribeStacks DescribeStackEvents ListStackResources CreateStack "
         "CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet DeleteStack "
-        "UpdateTerminationProtection s3:CreateBucket ListBucket PutObject GetObject DeleteObject "
-        "DeleteBucket",
+        "UpdateTerminationProtection GetTemplate s3:CreateBucket PutBucketTagging ListBucket "
+        "PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups",
         ("doctor",),
         "The bucket is `<name>-guard-<account>-<region>`. CloudFormation creates roles, functions "
-        "and the other resources with your credentials, so this is for an administrator.",
+        "and the other resources with your credentials, so this is for an administrator. With "
+        "`environment.cloudformation_role`, `iam:PassRole` for that role is enough.",
     ),
     ("probe",): Needs(
         "iam:CreateRole PutRolePolicy PassRole ListRolePolicies DeleteRolePolicy DeleteRole "
@@ -143,11 +150,12 @@ ROLLING = Needs(
     "TagResource UpdateService ListServiceDeployments StopServiceDeployment iam:PassRole "
     "logs:GetLogEvents states:ListExecutions DescribeExecution ecs:DescribeContainerInstances "
     "ListTasks DescribeTasks GetTaskProtection ec2:DescribeInstances ecr:DescribeImages "
-    "dynamodb:GetItem PutItem",
-    note="On all services, their roles, `<name>-deploy`, the evidence log group and the table "
-    "`quorumshift-<ECS service>-guard`. Only `stop`, which starts the rollback itself, needs those "
-    "that change something; `approve`, `reject` and `resume --accept-cluster` need `PutItem` too. "
-    "With a service for each node, `replace` needs those of `deploy` instead of its own.",
+    "dynamodb:GetItem PutItem cloudformation:GetTemplate",
+    note="On all services, their roles, `<name>-deploy`, the evidence log group, the table "
+    "`quorumshift-*-guard` and the stack `<name>-deployment`. Without `GetTemplate` a command "
+    "believes its file, and has no `--guard`. Only `stop`, which starts the rollback itself, needs "
+    "those that change something; `approve`, `reject` and `resume --accept-cluster` need `PutItem` "
+    "too. With a service for each node, `replace` needs those of `deploy` instead of its own.",
 )
 """Takes the place of CodeDeploy's and the load balancer's actions for rolling deployments."""
 

@@ -178,7 +178,7 @@ class Arns:
 
     def bootstrap_table(self) -> str:
         """The ARN of the table that records the bootstrap."""
-        return self.of("dynamodb", "table", bootstrap_table(self.names.service))
+        return self.of("dynamodb", "table", bootstrap_table(self.names.store))
 
     def listener_rules(self, adopt: Adopt) -> list[str]:
         """The ARN patterns of the service's listener rules. AWS chooses the id of a listener that
@@ -282,7 +282,7 @@ class Grants:
 
 
 def _resources(arns: Arns) -> dict[str, list[str]]:
-    evidence = evidence_group(arns.names.service)
+    evidence = evidence_group(arns.names.store)
     return {
         "application-autoscaling:ListTagsForResource": [arns.scalable_targets()],
         "application-autoscaling:RegisterScalableTarget": [arns.scalable_targets()],

@@ -129,6 +129,8 @@ def _adopt(seen: RunningService) -> Iterator[str]:
             yield _key(name, value)
     if seen.security_groups:
         yield _key("tasks_security_group", seen.security_groups[0])
+    if seen.other_security_groups:
+        yield _key("other_security_groups", seen.other_security_groups)
     if ports := _host_ports(seen):
         yield _key("host_ports", ports)
     yield _key("cluster", True)
@@ -191,6 +193,8 @@ def _names(seen: RunningService) -> Iterator[str]:
     ):
         if value:
             yield _key(name, value)
+    if seen.rolls and not seen.our_stack:
+        yield _key("by_guard", True)
 
 
 def _images(seen: RunningService) -> Iterator[str]:

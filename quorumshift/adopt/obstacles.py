@@ -99,6 +99,8 @@ def _service(seen: RunningService) -> Iterator[str]:
         yield "a deployment is running; draft this file again when it has ended"
     if seen.namesake:
         yield f"service.name: it is {seen.name}, because {seen.namesake} exists and is not ours"
+    elif seen.neighbour:
+        yield f"service.name: it is {seen.name}, because {seen.neighbour} has a guard {seen.stem}"
     elif seen.name != seen.stem:
         yield f"service.name: {seen.stem} is too long or has other characters, so it was changed"
     if seen.nodes not in COUNTS:
@@ -129,12 +131,6 @@ def _siblings(seen: RunningService) -> Iterator[str]:
             "cluster.services: one task with the same image also runs in "
             f"{and_list(seen.noticed)}; {then} of this Raft cluster"
         )
-    for one in seen.siblings:
-        if seen.security_groups and seen.security_groups[0] not in one.security_groups:
-            yield (
-                f"adopt.tasks_security_group: {one.service} is not in it; allow the functions' "
-                "security group on raft.port in one of its own"
-            )
 
 
 def _routes(seen: RunningService) -> Iterator[str]:

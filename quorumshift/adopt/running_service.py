@@ -169,6 +169,7 @@ class RunningService:
     ``without_group``: all deployment groups were read, and none deploys it.
     ``safeguards``: of its deployments.
     ``namesake``: somebody else's stack or application with a name that ours would have.
+    ``neighbour``: the services that the guard with such a name has, if they are others.
     ``our_stack``: a stack of quorumshift with such a name.
     ``unseen``: what could not be read, one sentence each.
     ``described``: as DescribeServices returns it.
@@ -223,6 +224,7 @@ class RunningService:
     without_group: bool = False
     safeguards: Safeguards = Safeguards()
     namesake: str = ""
+    neighbour: str = ""
     our_stack: str = ""
     unseen: tuple[str, ...] = ()
     described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
@@ -249,6 +251,15 @@ class RunningService:
         return sum(one.desired for one in self.services)
 
     @property
+    def other_security_groups(self) -> tuple[str, ...]:
+        """A group of each sibling that is in none of those before it."""
+        groups = list(self.security_groups[:1])
+        for one in self.siblings:
+            if not {*groups} & {*one.security_groups}:
+                groups += one.security_groups[:1]
+        return tuple(groups[1:])
+
+    @property
     def foreign_capacity(self) -> set[str]:
         """The launch type and capacity providers that are not Fargate's."""
         return {self.launch_type, *self.capacity} - {"", ON_DEMAND, SPOT}
@@ -256,7 +267,7 @@ class RunningService:
     @property
     def name(self) -> str:
         """The value for ``service.name``."""
-        name = short_name(self.stem)
+        name = short_name(f"{self.cluster}-{self.stem}" if self.neighbour else self.stem)
         return f"{name[: _LONGEST_NAME - 3].rstrip('-')}-qs" if self.namesake else name
 
     @property
@@ -312,7 +323,12 @@ class RunningService:
         from ECR, and of those the load balancer's, or else the Raft server's."""
         return min(
             self.containers,
-            key=lambda one: (one.is_sidecar, not one.registry, not one.port, not _server_kind(one)),
+            key=lambda one: (
+                one.is_sidecar,
+                not one.registry,
+                not one.port,
+                not server_kind_of(one),
+            ),
             default=None,
         )
 
@@ -329,7 +345,7 @@ class RunningService:
         is none. All containers of a task share its address."""
         if self.preset:
             return registry.ANY_SERVER
-        return next(filter(None, map(_server_kind, self.containers)), "")
+        return next(filter(None, map(server_kind_of, self.containers)), "")
 
     @property
     def preset(self) -> str:
@@ -380,7 +396,8 @@ class RunningService:
         return found is not None and self.registry in (None, found)
 
 
-def _server_kind(container: RunningContainer) -> str:
+def server_kind_of(container: RunningContainer) -> str:
+    """Return the server kind whose image or port a container has; empty: none."""
     ports = {name: own.defaults.get("raft.port") for name, own in rooms("raft").items()}
     image = container.image_name
     by_image = (name for name in ports if image in registry.server_kind(name).images)

@@ -23,6 +23,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Annotated, Any, TypedDict
 
+from quorumshift.adopt.unguarded import Unguarded
+from quorumshift.cli.listing import GuardRow
 from quorumshift.doctor.checks import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
 from quorumshift.domain.data import aliases, key_of, to_json
@@ -443,19 +445,35 @@ class _Left(TypedDict):
     left: list[Left]
 
 
-class Installed(TypedDict):
+class _Keys(TypedDict, total=False):
+    keys: dict[str, dict[str, Any]]
+
+
+class Installed(_Keys):
     """The result of ``install`` or ``uninstall``.
 
     ``ending``: how it has ended.
     ``message``: the same for a person.
     ``changes``: what CloudFormation has changed, or would change.
     ``nodes``: after an installation, the nodes with their locks.
+    ``keys``: each key of the configuration that an update changes, with ``from`` and ``to``.
     """
 
     ending: StackEnding
     message: str
     changes: list[ResourceChange]
     nodes: list[NodeRow]
+
+
+class Listed(TypedDict):
+    """The result of ``list``.
+
+    ``guards``: those of the region.
+    ``unguarded``: what looks like a cluster, and has no guard.
+    """
+
+    guards: list[GuardRow]
+    unguarded: list[Unguarded]
 
 
 class _Unchanged(TypedDict):
@@ -485,6 +503,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "install": Installed,
     "uninstall": Installed,
     "deploy": _EXECUTION | Declined,
+    "list": Listed,
     "status": Status,
     "watch": _EXECUTION,
     "wait": _EXECUTION | _Unchanged,

@@ -21,6 +21,7 @@ COMMANDS = {
     "doctor": "check everything that a deployment needs, and say how to fix it",
     "install": "put the guard of rolling deployments into your account, or upgrade it",
     "deploy": "deploy an image, a commit or a task definition, and follow it",
+    "list": "show the guards of a region, and the clusters that have none",
     "status": "show what serves, the running deployment, and the cluster",
     "watch": "follow a deployment to its end",
     "wait": "run your own deployment, and end with the guard's verdict",
@@ -72,7 +73,7 @@ _ELSEWHERE = {
 _WEAKENING = frozenset(
     {
         *("--confirm", "--ignore-alarms", "--no-approval", "--no-irreversible", "--no-snapshot"),
-        *("--now", "--override-freeze", "--replace", "--skip", "--yes"),
+        *("--now", "--override-freeze", "--replace", "--skip", "--skip-check", "--yes"),
     }
 )
 """Options that switch a safeguard off. They are never suggested: a guess is pasted unread."""

@@ -22,12 +22,14 @@ from quorumshift.domain.errors import (
     ObservationFailed,
     QuorumshiftError,
 )
-from quorumshift.domain.text import as_json, page
+from quorumshift.domain.text import and_list, as_json, page
+from quorumshift.names import Names
 from quorumshift.wiring import Wiring
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.account import Account
     from quorumshift.adapters.aws.functions import ObserveFunction
+    from quorumshift.adapters.aws.guards import InstalledGuard
     from quorumshift.cli.views import Views
     from quorumshift.config import Configuration
     from quorumshift.domain.cluster.health import Verdict
@@ -43,22 +45,39 @@ CODES = (
     "exit codes: 0 deployed; 1 the command broke, or its outcome needs checking; 2 bad usage; "
     "3 rolled back; 4 refused before anything was touched; 130 interrupted."
 )
+_OF_THE_FILE = ("doctor", "install", "probe")
+"""The commands that are about what would be installed."""
 
 
 class NotThere(QuorumshiftError):
     """Something that the operator named does not exist."""
 
 
-def add_options(command: Any) -> None:
-    """Add the options of every command for a deployed service: the configuration, region, profile,
-    output format and ``--debug``."""
+def add_options(command: Any, *, needs_file: bool = False) -> None:
+    """Add the options of every command for a deployed service: the configuration or the guard,
+    region, profile, output format and ``--debug``. ``needs_file``: it has no ``--guard``."""
+    add_output(command)
+    which = command.add_mutually_exclusive_group()
+    add_config(which)
+    if not needs_file:
+        which.add_argument(
+            "--guard", metavar="NAME", help="an installed guard, in place of its configuration"
+        )
+    add_account(command)
+
+
+def add_output(command: Any) -> None:
+    """Add ``--output``."""
     command.add_argument(
         "--output",
         choices=("text", "json"),
         default="text",
         help="form of the result (default: text)",
     )
-    add_config(command)
+
+
+def add_account(command: Any) -> None:
+    """Add the region, the profile and ``--debug``."""
     command.add_argument(
         "--region",
         metavar="NAME",
@@ -121,15 +140,41 @@ class Service(Wiring):
     give the clients and the ARNs."""
 
     def __init__(self, options: argparse.Namespace) -> None:
-        """Load the configuration. Raises ``InvalidConfiguration``."""
-        from quorumshift.config import load
+        """Load the configuration. Raises ``InvalidConfiguration`` and ``InvalidRequest``."""
         from quorumshift.config.settings import RESOURCES, Settings
 
         self.options = options
-        self.configuration: Configuration = load(options.config)
+        self.installed: InstalledGuard | None = None
+        """The guard with the name in the file, if AWS has told."""
+        self.configuration: Configuration = self._configuration()
         self.names = self.configuration.names
         settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCES, ""))
         super().__init__(settings, functools.cache(lambda *which: self.account.client(*which)))
+
+    def _configuration(self) -> Configuration:
+        """A guard's functions know only what is installed, so a command acts on that too."""
+        from quorumshift.config import load
+
+        options = self.options
+        if name := getattr(options, "guard", None):
+            from quorumshift.cli.installed import named
+
+            self.names = Names(name)
+            return named(self.account, name)
+        written = load(options.config)
+        self.names = written.names
+        if written.layout.has_load_balancer:
+            return written
+        from quorumshift.cli.installed import changed_keys, configuration_of, guard_of
+
+        self.installed = guard_of(lambda: self.account, written)
+        installed, verb = configuration_of(self.installed), getattr(options, "verb", "")
+        if verb != "install" and (keys := changed_keys(installed, written)):
+            tell(
+                f"{options.config} differs from the installed guard in {and_list([*keys])}. That "
+                "has no effect until you run `quorumshift install`."
+            )
+        return written if verb in _OF_THE_FILE else installed or written
 
     @property
     def context(self) -> Context:

@@ -104,6 +104,9 @@ class Adopt:
     balancer."""
     tasks_security_group: str = _optional(**_id("sg"))
     """For the tasks."""
+    other_security_groups: tuple[str, ...] = keyword((), **_id("sg"))
+    """Those of the services in ``cluster.services`` that are not in ``tasks_security_group``. The
+    functions are admitted to each."""
     functions_security_group: str = _optional(**_id("sg"))
     """For the functions that query nodes."""
     host_ports: str = keyword(
@@ -183,7 +186,7 @@ class Adopt:
             self.functions_security_group,
             self.load_balancer_security_group,
         )
-        return tuple(one for one in all_three if one)
+        return tuple(one for one in (*all_three, *self.other_security_groups) if one)
 
 
 def check(configuration: Configuration, origin: Origin) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass, field
+from operator import attrgetter
 
 from quorumshift.config import choices
 from quorumshift.config.adopt import Adopt
@@ -56,6 +57,12 @@ class Configuration:
     def layout(self) -> Layout:
         """What follows from the engine."""
         return choices.engine_keys(self.deployment.engine).layout(self)
+
+    # Release 0.2.0 offered these four on the configuration itself.
+    shifts_traffic = property(attrgetter("layout.has_load_balancer"))
+    brings_hooks = property(attrgetter("layout.brings_hooks"))
+    brought_alarms = property(attrgetter("layout.brought_alarms"))
+    watched_alarms = property(attrgetter("layout.watched_alarms"))
 
     @property
     def created_for_ecs(self) -> bool:

@@ -113,6 +113,10 @@ class OwnKeys(NamedTuple):
     """More of them, where one service runs all nodes."""
 
 
+class Unsaid(tuple[str, ...]):
+    """An empty list as a default, which ``checked`` can tell from an empty list that was given."""
+
+
 def key(default: Any = MISSING, **rule: Any) -> Any:
     """Declare a key; ``rule`` has fields of :class:`KeyRule`. Without a default it is required."""
     metadata = {"rule": KeyRule(**rule)}

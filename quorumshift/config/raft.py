@@ -23,6 +23,7 @@ from quorumshift.config.keys import (
     TLS_OFF,
     VARIABLE,
     VERIFY_FULL,
+    Unsaid,
     clean_host,
     key,
     keyword,
@@ -53,7 +54,7 @@ class Raft:
     dialect: str = key(next(iter(choices.SERVERS)), choices=lambda: choices.SERVERS)
     """The kind of server; ``http`` is a Raft of your own, and ``declared`` any other cluster."""
     without: tuple[str, ...] = key(
-        (),
+        Unsaid(),
         pattern="|".join(OPTIONAL),
         allowed="learners or transfer (without removal the old votes would stay for ever)",
     )

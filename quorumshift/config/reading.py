@@ -84,8 +84,49 @@ def load_raft(path: Path) -> Raft:
 
 
 def checked(configuration: Configuration) -> Configuration:
-    """Return the same configuration, after all rules for a file were checked. Raises
-    ``InvalidConfiguration``."""
+    """Return the configuration as a file with the same keys would give it: with the defaults of its
+    server kind and engine, and after all rules were checked. Raises ``InvalidConfiguration``."""
+    tables = _tables(configuration)
+    for dotted in _own_defaults(tables):
+        table, name = dotted.split(".")
+        values = getattr(configuration, table)
+        # Identity, because an equal value may have been given.
+        if getattr(values, name) is keys_of(values)[name].default:
+            del tables[table][name]
+    return _read(tables, Origin("configuration"))
+
+
+def as_stored(configuration: Configuration) -> str:
+    """Return the JSON that a guard's stack keeps. It has every key, so no later default changes its
+    meaning, but nothing that holds only on one machine."""
+    tables = _tables(configuration)
+    del tables["rehearsal"], tables["database"]["ca_file"]
+    return json.dumps({KEY: FORMAT, **tables}, separators=(",", ":"))
+
+
+def from_stored(text: str, stack: str) -> Configuration:
+    """Read what :func:`as_stored` wrote. Raises ``InvalidConfiguration``."""
+    tables, origin = json.loads(text), Origin(f"the stack {stack}")
+    _take_format(tables, origin)
+    return _read(tables, origin)
+
+
+def differences(old: Configuration, new: Configuration) -> dict[str, tuple[Any, Any]]:
+    """Return each stored key that differs, with both values. ``None``: it has no value."""
+    before, after = (dict(_flat(json.loads(as_stored(one)))) for one in (old, new))
+    both = ((key, (before.get(key), after.get(key))) for key in before | after)
+    return {key: values for key, values in both if values[0] != values[1]}
+
+
+def _flat(tables: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    for name, value in tables.items():
+        if isinstance(value, dict):
+            yield from _flat(value, f"{prefix}{name}.")
+        else:
+            yield prefix + name, value
+
+
+def _tables(configuration: Configuration) -> dict[str, Any]:
     tables = {
         name: _plain(getattr(configuration, field))
         for name, (field, _) in sections(Configuration).items()
@@ -93,7 +134,11 @@ def checked(configuration: Configuration) -> Configuration:
     for table, selector in SELECTORS.items():
         if options := getattr(configuration, table).options:
             tables[table][tables[table][selector]] = _plain(options)
-    origin = Origin("configuration")
+    return tables
+
+
+def _read(tables: dict[str, Any], origin: Origin) -> Configuration:
+    _add_defaults(tables)
     found = read_tables(Configuration, tables, origin)
     _check(found, origin)
     return found
@@ -149,11 +194,15 @@ def _chosen(tables: dict[str, Any], table: str) -> str:
 
 def _add_defaults(tables: dict[str, Any]) -> None:
     """Add the defaults of the selected server kind and engine. The reader reports any mistake."""
-    for table in SELECTORS:
-        for dotted, value in rooms(table).get(_chosen(tables, table), OwnKeys()).defaults.items():
-            section, name = dotted.split(".")
-            if isinstance(tables.setdefault(section, {}), dict):
-                tables[section].setdefault(name, value)
+    for dotted, value in _own_defaults(tables).items():
+        section, name = dotted.split(".")
+        if isinstance(tables.setdefault(section, {}), dict):
+            tables[section].setdefault(name, value)
+
+
+def _own_defaults(tables: dict[str, Any]) -> dict[str, Any]:
+    chosen = (rooms(table).get(_chosen(tables, table), OwnKeys()) for table in SELECTORS)
+    return {dotted: value for own in chosen for dotted, value in own.defaults.items()}
 
 
 def _check(configuration: Configuration, origin: Origin) -> None:

@@ -195,6 +195,26 @@ class Environment:
         allowed="the name of an IAM policy, or empty",
     )
     """The boundary of every role that the stacks create; with its path, if it has one."""
+    tags: Mapping[str, str] = keyword(
+        {},
+        names=r"(?![Aa][Ww][Ss]:|service$|environment$)[\w .:/=+@-]{1,128}",
+        pattern=r"[\w .:/=+@-]{0,256}",
+        allowed="letters, digits, spaces and _.:/=+@-",
+    )
+    """More tags for the stacks, their resources, and the bucket of ``install``."""
+    cloudformation_role: str = keyword(
+        "",
+        pattern=r"|arn:aws[a-z-]*:iam::\d{12}:role/[\w+=,.@/-]{1,512}",
+        allowed="the ARN of a role, or empty",
+    )
+    """The role with which CloudFormation acts for ``install`` and ``uninstall``; empty: with your
+    credentials."""
+    upload_key: str = keyword(
+        "",
+        pattern=r"|arn:aws[a-z-]*:kms:[a-z0-9-]+:\d{12}:key/[\w-]{1,64}",
+        allowed="the ARN of a KMS key, or empty",
+    )
+    """Encrypts the packages that ``install`` uploads; empty: S3's own key does."""
 
     def gateways(self, zones: int) -> int:
         """Return the number of NAT gateways.
@@ -286,6 +306,9 @@ class GivenNames:
     """The ECR repository."""
     topic: str = key("", **_GIVEN_NAME)
     """The SNS topic; empty: ``<name>-deployments``."""
+    by_guard: bool = keyword(False)
+    """A guard's tables, evidence log and metrics have ``<name>`` in their names, and not the ECS
+    service's, which another cluster may have too. It cannot change while the guard is installed."""
 
 
 def looks_secret(name: str, value: str) -> bool:

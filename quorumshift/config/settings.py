@@ -46,6 +46,7 @@ class Settings:
 
     service: str = _copied("names.service")
     cluster: str = _copied("names.cluster")
+    guard: str = _copied("names.guard", "")
     application: str = _copied("names.application")
     deployment_group: str = _copied("names.deployment_group")
     family: str = _copied("names.family")
@@ -146,9 +147,14 @@ class Settings:
         return self.membership == MANAGED
 
     @property
+    def store(self) -> str:
+        """See ``Names.store``."""
+        return self.guard or self.service
+
+    @property
     def evidence_group(self) -> str:
         """The log group in which the hooks keep their observations."""
-        return evidence_group(self.service)
+        return evidence_group(self.store)
 
     @classmethod
     def of(cls, configuration: "Configuration", **resources: Any) -> Self:

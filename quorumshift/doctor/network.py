@@ -7,8 +7,10 @@ A connection needs a rule that allows it in the security groups of both sides; t
 from __future__ import annotations
 
 import ipaddress
+import json
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from typing import Any
 
@@ -19,6 +21,7 @@ from quorumshift.doctor.checks import (
     REDEPLOY,
     Checklist,
     Fact,
+    Paste,
     PendingStacks,
     because,
     check,
@@ -27,7 +30,13 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.pasting import ingress, interface_endpoints
+from quorumshift.doctor.pasting import (
+    gateway_endpoints,
+    https_from,
+    ingress,
+    interface_endpoints,
+    together,
+)
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 from quorumshift.doctor.service import Placement, placement_of, read_instances, read_service
 from quorumshift.doctor.traffic import read_balancer
@@ -73,6 +82,7 @@ class Subnet:
     ``cidr``: its IPv4 addresses; empty: it only has IPv6.
     ``gateway``: the id of its default route's target; empty: it has none.
     ``public_addresses``: those of that gateway, if they are known.
+    ``table``: the id of its route table.
     """
 
     id: str
@@ -81,6 +91,16 @@ class Subnet:
     cidr: str
     gateway: str = ""
     public_addresses: tuple[str, ...] = ()
+    table: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """The rest of the VPC. ``ranges``: all its IPv4 addresses. ``with_nat``: in each zone a subnet
+    whose default route leads to a NAT gateway."""
+
+    ranges: tuple[str, ...]
+    with_nat: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,9 +168,33 @@ def read_subnets(aws: Aws) -> Mapping[str, Subnet] | None:
     """Read the subnets that are in use or adopted. Those that do not exist are left out."""
     ids = {*aws.expected.adopt.subnets, *(one for at in _placements(aws) for one in at.subnets)}
     found = _describe(aws, "describe_subnets", "Subnets", "subnet-id", ids)
-    gateways = _gateways(aws, {str(one["VpcId"]) for one in found})
-    public = _public_addresses(aws, {one for one in gateways.values() if one.startswith("nat-")})
-    return {str(one["SubnetId"]): _parse_subnet(one, gateways, public) for one in found} or None
+    routes = _routes(aws, {str(one["VpcId"]) for one in found})
+    public = _public_addresses(aws, {one for one, _ in routes.values() if one.startswith("nat-")})
+    return {str(one["SubnetId"]): _parse_subnet(one, routes, public) for one in found} or None
+
+
+@query("ec2:DescribeVpcs", "ec2:DescribeSubnets", "ec2:DescribeRouteTables", absent=_NONE)
+def read_surroundings(aws: Aws) -> Surroundings | None:
+    """Read the rest of the VPC, if a subnet that is in use has no way out."""
+    used = (aws[read_subnets].value or {}).values()
+    if not (vpcs := {one.vpc for one in used if not _leads_out(one)}):
+        return None
+    described, routes = _describe(aws, "describe_vpcs", "Vpcs", "vpc-id", vpcs), _routes(aws, vpcs)
+    ranges = {one["CidrBlock"] for one in described} | {
+        each["CidrBlock"]
+        for one in described
+        for each in one.get("CidrBlockAssociationSet") or ()
+        if each["CidrBlockState"]["State"] == "associated"
+    }
+    found = _describe(aws, "describe_subnets", "Subnets", "vpc-id", vpcs)
+    subnets = (_parse_subnet(one, routes, {}) for one in found)
+    in_zone = {one.zone: one.id for one in subnets if one.cidr and one.gateway.startswith("nat-")}
+    return Surroundings(tuple(sorted(ranges)), tuple(sorted(in_zone.values())))
+
+
+def _leads_out(subnet: Subnet, *, public: bool = False) -> bool:
+    """``public``: for one that has a public address."""
+    return bool(subnet.gateway) and (public or not subnet.gateway.startswith(_INTERNET_GATEWAY))
 
 
 @query("ec2:DescribeSecurityGroups", absent=_NONE)
@@ -208,23 +252,27 @@ def _describe(aws: Aws, operation: str, key: str, by: str, ids: set[str]) -> lis
 
 
 def _parse_subnet(
-    found: Mapping[str, Any], gateways: Mapping[str, str], public: Mapping[str, tuple[str, ...]]
+    found: Mapping[str, Any],
+    routes: Mapping[str, tuple[str, str]],
+    public: Mapping[str, tuple[str, ...]],
 ) -> Subnet:
     """Parse a subnet. One without its own route table uses the VPC's main table."""
     subnet, vpc = str(found["SubnetId"]), str(found["VpcId"])
     zone, cidr = str(found["AvailabilityZone"]), str(found.get("CidrBlock") or "")
-    gateway = gateways.get(subnet, gateways.get(vpc, ""))
-    return Subnet(subnet, vpc, zone, cidr, gateway, public.get(gateway, ()))
+    gateway, table = routes.get(subnet, routes.get(vpc, ("", "")))
+    return Subnet(subnet, vpc, zone, cidr, gateway, public.get(gateway, ()), table)
 
 
-def _gateways(aws: Aws, vpcs: set[str]) -> dict[str, str]:
-    """Map each subnet to the gateway of its default route, and each VPC to its main table's."""
-    gateways: dict[str, str] = {}
+def _routes(aws: Aws, vpcs: set[str]) -> dict[str, tuple[str, str]]:
+    """Map each subnet to the gateway of its default route and to its table, and each VPC to those
+    of its main table."""
+    routes: dict[str, tuple[str, str]] = {}
     for table in _describe(aws, "describe_route_tables", "RouteTables", "vpc-id", vpcs):
+        its = _default_gateway(table.get("Routes") or ()), str(table.get("RouteTableId", ""))
         for one in table.get("Associations") or ():
             if place := one.get("SubnetId") or (table["VpcId"] if one.get("Main") else ""):
-                gateways[str(place)] = _default_gateway(table.get("Routes") or ())
-    return gateways
+                routes[str(place)] = its
+    return routes
 
 
 def _default_gateway(routes: Iterable[Mapping[str, Any]]) -> str:
@@ -409,53 +457,67 @@ def _route_to_aws(
     name = f"way out of {who}"
     mine = [subnets[one] for one in place.subnets if one in subnets]
     public = place.public_ip and who == _TASKS
-    without = [
-        one.id
-        for one in mine
-        if not one.gateway or (one.gateway.startswith(_INTERNET_GATEWAY) and not public)
-    ]
-    if not without:
-        checks.ok(name, f"through {listed(one.gateway for one in mine)}")
-        return
-    endpoints = facts[read_endpoints]
-    if endpoints.unknown:
+    without = [one for one in mine if not _leads_out(one, public=public)]
+    if (endpoints := facts[read_endpoints]).unknown and without:
         checks.skip(endpoints.unknown, name)
         return
     needed = _OF_TASKS if who == _TASKS else endpoints_of_functions(expected.configuration)
     if who == _FUNCTIONS and facts[read_instances].value:
         needed |= {"ec2"}
     found, groups = endpoints.value or {}, facts[read_security_groups].value or {}
-    if lacking := needed - found.keys():
-        region, in_zone = facts[read_identity].required.region, {one.zone: one.id for one in mine}
-        checks.fail(
-            name,
-            f"{listed(without)} has no route to AWS, and no endpoint for {listed(lacking)}",
-            "route 0.0.0.0/0 of these subnets to a NAT gateway, or add the VPC endpoints; an "
-            "internet gateway only serves tasks with a public address"
-            + "".join(
-                f"; that for {one} is a free gateway endpoint"
-                for one in sorted(lacking & _GATEWAYS)
-            ),
-            interface_endpoints(region, mine[0].vpc, in_zone.values(), lacking - _GATEWAYS),
-        )
+    if without and (lacking := needed - found.keys()):
+        seen = f"has no route to AWS, and no endpoint for {listed(lacking)}"
+        moves = who == _FUNCTIONS and expected.in_place
+        fix, paste = _way_out(facts, mine, lacking, may_move=moves)
+        checks.fail(name, f"{listed(one.id for one in without)} {seen}", fix, paste)
         return
-    unnamed = listed(one for one in needed if not found[one].private_dns)
-    shut = listed(
-        group
-        for one in needed
-        if (its := found[one].groups) <= groups.keys()
-        if not allows([r for g in its for r in groups[g].inbound], side(place, subnets), _HTTPS)
-        for group in its
-    )
+    # Private DNS sends everybody in the VPC to an endpoint, whatever the routes say.
+    used = [found[one] for one in needed & found.keys() if without or found[one].private_dns]
+    unnamed = listed(one for one in needed if without and not found[one].private_dns)
+    own = side(place, subnets)
+    shut = {
+        min(one.groups)
+        for one in used
+        if one.groups and one.groups <= groups.keys()
+        if not allows([rule for each in one.groups for rule in groups[each].inbound], own, _HTTPS)
+    }
     wrong = {
         f"the endpoint for {unnamed} has no private DNS": unnamed
         and "enable it: `aws ec2 modify-vpc-endpoint --vpc-endpoint-id ID --private-dns-enabled`",
-        f"the endpoints' {shut} does not admit the {who}": shut
-        and f"allow TCP {_HTTPS} into {shut} from {listed(side(place, subnets).cidrs)}",
+        f"the endpoints' {listed(shut)} does not admit the {who}": listed(shut)
+        and f"allow TCP {_HTTPS} into {listed(shut)} from {listed(own.cidrs)}",
     }
-    seen = "; ".join(text for text, fix in wrong.items() if fix)
-    fixes = "; ".join(filter(None, wrong.values()))
-    checks.require(not seen, name, seen or "through the VPC's endpoints", fixes)
+    if seen := "; ".join(text for text, fix in wrong.items() if fix):
+        paste = together(*(https_from(one, {*own.cidrs}) for one in sorted(shut) if not unnamed))
+        checks.fail(name, seen, "; ".join(filter(None, wrong.values())), paste)
+    else:
+        way = "the VPC's endpoints" if without else listed(one.gateway for one in mine)
+        checks.ok(name, f"through {way}")
+
+
+def _way_out(
+    facts: Facts, mine: Sequence[Subnet], lacking: AbstractSet[str], *, may_move: bool
+) -> tuple[str, Paste]:
+    """The fix for subnets without a route to AWS. Subnets that have one cost nothing more."""
+    rest = facts[read_surroundings].value
+    if may_move and rest and len(rest.with_nat) > 1:
+        keys = f"adopt.private_subnets = {json.dumps(rest.with_nat)}"
+        return f"give the functions subnets that have a NAT gateway: set {keys}", ((), ())
+    fix = (
+        "route 0.0.0.0/0 of these subnets to a NAT gateway, or add the VPC endpoints; an "
+        "internet gateway only serves tasks with a public address"
+    )
+    fix += "".join(
+        f"; that for {one} is a free gateway endpoint" for one in sorted(lacking & _GATEWAYS)
+    )
+    if rest is None:  # without its ranges, an endpoint would shut the rest of the VPC out
+        return fix, ((), ())
+    where = facts[read_identity].required.region, mine[0].vpc
+    in_zone = {one.zone: one.id for one in mine}
+    return fix, together(
+        interface_endpoints(*where, rest.ranges, in_zone.values(), lacking - _GATEWAYS),
+        gateway_endpoints(*where, {one.table for one in mine}, lacking & _GATEWAYS),
+    )
 
 
 def endpoints_of_functions(configuration: Configuration) -> frozenset[str]:
@@ -496,6 +558,12 @@ def _connections(
         if source not in ends or target not in ends:
             lacking = listed({source, target} - ends.keys())
             checks.skip(because(f"nobody knows the subnets of the {lacking}"), name)
+            continue
+        admitted = {expected.adopt.tasks_security_group, *expected.adopt.other_security_groups}
+        is_new = source == _FUNCTIONS and expected.per_node and not ends[source].groups
+        if is_new and (own := ends[target].groups) and not own & admitted:
+            seen = f"the stack would not admit the functions to the group {listed(own)}"
+            checks.fail(name, seen, f'add "{min(own)}" to adopt.other_security_groups')
             continue
         if not (ends[source].groups and ends[target].groups):
             checks.skip(because("one of their security groups does not exist yet"), name)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 from quorumshift.doctor.checks import Paste
@@ -71,17 +72,50 @@ def secret(name: str) -> Paste:
     )
 
 
+def https_from(group: str, ranges: Iterable[str], reference: str = "") -> Paste:
+    """Rules that admit these address ranges to the group of an endpoint. ``reference``: the group
+    in Terraform, if it has no id yet."""
+    commands, terraform = [], []
+    for cidr in sorted(ranges):
+        commands.append(
+            f"aws ec2 authorize-security-group-ingress --group-id {group} --protocol tcp "
+            f"--port 443 --cidr {cidr}"
+        )
+        name = re.sub(r"\W", "_", f"{'endpoints' if reference else group}_from_{cidr}")
+        terraform += [
+            f'resource "aws_vpc_security_group_ingress_rule" "{name}" {{',
+            f"security_group_id = {reference or json.dumps(group)}",
+            f'cidr_ipv4 = "{cidr}"',
+            'ip_protocol = "tcp"',
+            "from_port = 443",
+            "to_port = 443",
+            "}",
+        ]
+    return tuple(commands), tuple(terraform)
+
+
 def interface_endpoints(
-    region: str, vpc: str, subnets: Iterable[str], services: Iterable[str]
+    region: str, vpc: str, ranges: Iterable[str], subnets: Iterable[str], services: Collection[str]
 ) -> Paste:
-    """Endpoints with private DNS, in a subnet of each zone. They get the VPC's default
-    security group."""
-    commands, terraform, where = [], [], sorted(subnets)
+    """Endpoints with private DNS, in a subnet of each zone. That sends the whole VPC to them, so
+    their group admits all of its ``ranges`` before they exist."""
+    if not services:
+        return (), ()
+    label, where = "-".join(("endpoints", *sorted(services))), sorted(subnets)
+    group = "aws_security_group.endpoints.id"
+    commands, terraform = map(list, https_from('"$ENDPOINTS"', ranges, group))
+    commands.insert(
+        0,
+        f"ENDPOINTS=$(aws ec2 create-security-group --vpc-id {vpc} --group-name {label} "
+        "--description endpoints --query GroupId --output text)",
+    )
+    terraform[:0] = ['resource "aws_security_group" "endpoints" {', f'vpc_id = "{vpc}"', "}"]
     for service in sorted(services):
         name = f"com.amazonaws.{region}.{service}"
         commands.append(
             f"aws ec2 create-vpc-endpoint --vpc-id {vpc} --vpc-endpoint-type Interface "
-            f"--service-name {name} --private-dns-enabled --subnet-ids {' '.join(where)}"
+            f"--service-name {name} --private-dns-enabled --subnet-ids {' '.join(where)} "
+            '--security-group-ids "$ENDPOINTS"'
         )
         terraform += [
             f'resource "aws_vpc_endpoint" "{service.replace(".", "_")}" {{',
@@ -90,6 +124,34 @@ def interface_endpoints(
             f'service_name = "{name}"',
             "private_dns_enabled = true",
             f"subnet_ids = {json.dumps(where)}",
+            f"security_group_ids = [{group}]",
             "}",
         ]
     return tuple(commands), tuple(terraform)
+
+
+def gateway_endpoints(
+    region: str, vpc: str, tables: Collection[str], services: Iterable[str]
+) -> Paste:
+    """Endpoints in these route tables."""
+    commands, terraform, where = [], [], sorted(tables)
+    for service in sorted(services):
+        name = f"com.amazonaws.{region}.{service}"
+        commands.append(
+            f"aws ec2 create-vpc-endpoint --vpc-id {vpc} --vpc-endpoint-type Gateway "
+            f"--service-name {name} --route-table-ids {' '.join(where)}"
+        )
+        terraform += [
+            f'resource "aws_vpc_endpoint" "{service}" {{',
+            f'vpc_id = "{vpc}"',
+            f'service_name = "{name}"',
+            f"route_table_ids = {json.dumps(where)}",
+            "}",
+        ]
+    return tuple(commands), tuple(terraform)
+
+
+def together(*pastes: Paste) -> Paste:
+    """One after the other."""
+    commands, terraform = (tuple(line for one in pastes for line in one[n]) for n in (0, 1))
+    return commands, terraform

@@ -26,7 +26,7 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import SPOT
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import PlanDecision
-from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, find_gaps
+from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, as_deployed, find_gaps
 from quorumshift.report.forecast import Objective, imagine_green
 
 _ANSWERS, _LIST, _HEALTH, _HANDOVER = "every node answers", "member list", "health", "handover"
@@ -144,7 +144,7 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
 
 def _guard(checks: Checklist, seen: ClusterState, policy: Policy) -> None:
     """Add a FAIL for each gap in the quorum's guard that the member list has not shown already."""
-    for gap in find_gaps(seen.cluster, policy, seen.unguarded):
+    for gap in find_gaps(seen.cluster, as_deployed(policy, seen), seen.unguarded):
         if gap.code not in (QUORUM_LOST, MEMBERSHIP_UNKNOWN):
             checks.fail("guard", gap.cause, gap.advice)
 

@@ -12,9 +12,11 @@ from typing import Any
 from quorumshift.adapters.aws.client import every
 from quorumshift.doctor.checks import (
     REDEPLOY,
+    WARNING,
     Checklist,
     Fact,
     PendingStacks,
+    Unknown,
     because,
     check,
     listed,
@@ -33,13 +35,6 @@ _SIMULATED = {
 }
 """Role whose policies were simulated → name of the check."""
 _NONE = ("NoSuchEntity", "NoSuchEntityException")
-_TO_TASKS = [
-    {
-        "ContextKeyName": "iam:PassedToService",
-        "ContextKeyValues": [_TASKS],
-        "ContextKeyType": "string",
-    }
-]
 _SECRET = re.compile(r"(arn:[^:]+:secretsmanager:[^:]+:\d+:secret:[^:]+)(:.*)?")
 _SUFFIX = re.compile(r"-[A-Za-z0-9]{6}$")
 _ANY_SUFFIX = "-AAAAAA"
@@ -146,6 +141,8 @@ def simulate(aws: Aws, arn: str, needed: Sequence[Permission]) -> Fact[tuple[str
 
 
 def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
+    # An organisation's policy on regions denies a request that names none.
+    context = {"iam:PassedToService": _TASKS, "aws:RequestedRegion": aws.region}
     results = every(
         aws("iam").simulate_principal_policy,
         "EvaluationResults",
@@ -153,10 +150,18 @@ def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
         PolicySourceArn=arn,
         ActionNames=[permission.action],
         ResourceArns=list(permission.resources),
-        ContextEntries=_TO_TASKS,
+        ContextEntries=[
+            {"ContextKeyName": key, "ContextKeyValues": [value], "ContextKeyType": "string"}
+            for key, value in context.items()
+        ],
     )
     found = []
     for result in results:
+        if (result.get("OrganizationsDecisionDetail") or {}).get("AllowedByOrganizations") is False:
+            raise Unknown(
+                f"{WARNING}a policy of your organisation may deny {permission.action}; IAM does "
+                "not say whether that is for a condition which it could not simulate"
+            )
         on_each = result.get("ResourceSpecificResults") or [
             {
                 "EvalResourceName": result.get("EvalResourceName", "*"),

@@ -261,11 +261,10 @@ class Reconciler:
         if not (state.changed(services) or seen.held or (record and record.is_open)):
             return found
         if record and record.holds(services) and not (record.frozen and not seen.frozen):
-            why = (
-                scheduled
-                and not seen.unlock
-                and (why_locks_run_out(seen) or self.maintainer.why_hold_must_end())
-            )
+            may_end = scheduled and not seen.unlock
+            if may_end and why_locks_run_out(seen):  # they were seen before they were renewed
+                seen = self.guard.observe(state)
+            why = may_end and (why_locks_run_out(seen) or self.maintainer.why_hold_must_end())
             if not (why and self._ends_hold(seen, Condemned(record.id, why, urgent=True))):
                 return found
             text = f"Deployment {record.id} was held, and is rolled back now: {why}."

@@ -108,6 +108,10 @@ class Store:
             return self.load()
         return state
 
+    def begin(self) -> None:
+        """Write an empty state unless there is one, so that nothing is taken in from the log."""
+        self.save(State(), State())
+
     def save(self, old: State, new: State) -> bool:
         """Write ``new`` if ``old`` is still stored; returns whether. Raises ``Transient``."""
         was, record = old.record, new.record

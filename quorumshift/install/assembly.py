@@ -34,18 +34,19 @@ class Stack:
     protected: bool
 
 
-def stacks_of(assembly: Path) -> list[Stack]:
-    """Return the stacks, each after those that it needs."""
+def stacks_of(assembly: Path, kept_log: str = "") -> list[Stack]:
+    """Return the stacks, each after those that it needs. ``kept_log``: a log group that exists
+    outside them. They use it by its name, and do not create it."""
     artifacts = _read(assembly / "manifest.json")["artifacts"]
     needs = {name: one.get("dependencies", ()) for name, one in artifacts.items()}
     return [
-        _stack(assembly, name, artifacts[name]["properties"])
+        _stack(assembly, name, artifacts[name]["properties"], kept_log)
         for name in graphlib.TopologicalSorter(needs).static_order()
         if artifacts[name]["type"] == "aws:cloudformation:stack"
     ]
 
 
-def _stack(assembly: Path, name: str, properties: Json) -> Stack:
+def _stack(assembly: Path, name: str, properties: Json, kept_log: str) -> Stack:
     file, objects, buckets = properties["templateFile"], {}, []
     for asset in _read(assembly / f"{name}.assets.json")["files"].values():
         (destination,) = asset["destinations"].values()
@@ -58,11 +59,24 @@ def _stack(assembly: Path, name: str, properties: Json) -> Stack:
     )
     del template["Parameters"]["BootstrapVersion"], template["Rules"]["CheckBootstrapVersion"]
     template["Parameters"][BUCKET] = {"Type": "String"}
+    _leave_out(template["Resources"], kept_log)
     template = {section: value for section, value in template.items() if value}
     text = json.dumps(template, separators=(",", ":")).encode()
     key = f"{hashlib.sha256(text).hexdigest()}.json"
     protected = bool(properties.get("terminationProtection"))
     return Stack(name, template, key, {**objects, key: text}, properties["tags"], protected)
+
+
+def _leave_out(resources: Json, log: str) -> None:
+    same = (
+        n for n, one in resources.items() if one.get("Properties", {}).get("LogGroupName") == log
+    )
+    if (name := next(same, None)) is None:
+        return
+    del resources[name]
+    for one in resources.values():
+        if others := [each for each in one.pop("DependsOn", ()) if each != name]:
+            one["DependsOn"] = others
 
 
 def _read(file: Path) -> Json:

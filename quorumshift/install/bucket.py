@@ -9,6 +9,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.client import code, every
+from quorumshift.config import Environment
 
 _ABSENT = ("404", "NoSuchBucket")
 
@@ -16,10 +17,15 @@ _ABSENT = ("404", "NoSuchBucket")
 class PackageBucket:
     """Anybody could create a bucket of this name, so each call names the owner that we expect."""
 
-    def __init__(self, account: Account, service: str) -> None:
+    def __init__(self, account: Account, service: str, environment: Environment) -> None:
         self._s3, self._region, owner = account.client("s3"), account.region, account.id
         self.name = f"{service}-guard-{owner}-{self._region}"
         self._ours = {"Bucket": self.name, "ExpectedBucketOwner": owner}
+        self._tags = [{"Key": key, "Value": value} for key, value in environment.tags.items()]
+        # S3 encrypts by itself, but a company's policy may deny an upload that does not ask for it.
+        self._encrypted = {"ServerSideEncryption": "AES256"}
+        if key := environment.upload_key:
+            self._encrypted = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": key}
 
     def url(self, key: str) -> str:
         """The address at which CloudFormation reads an object."""
@@ -44,8 +50,10 @@ class PackageBucket:
             self._s3.create_bucket(
                 Bucket=self.name, **(where if self._region != "us-east-1" else {})
             )
+        if self._tags and there is None:
+            self._s3.put_bucket_tagging(Tagging={"TagSet": self._tags}, **self._ours)
         for key in objects.keys() - (there or set()):
-            self._s3.put_object(Key=key, Body=objects[key], **self._ours)
+            self._s3.put_object(Key=key, Body=objects[key], **self._encrypted, **self._ours)
 
     def keep_only(self, keys: Collection[str] | None) -> None:
         """Delete all other objects; with ``None`` the bucket too."""

@@ -64,11 +64,18 @@ class Prepared:
 
 
 class Stacks:
-    """CloudFormation in one account and region. ``tell`` shows progress."""
+    """CloudFormation in one account and region. ``tell`` shows progress. ``role``: the ARN of the
+    role with which it acts; empty: with the caller's credentials."""
 
     def __init__(
-        self, client: Any, bucket: PackageBucket, clock: Clock, tell: Callable[[str], None]
+        self,
+        client: Any,
+        bucket: PackageBucket,
+        clock: Clock,
+        tell: Callable[[str], None],
+        role: str = "",
     ) -> None:
+        self._role = {"RoleARN": role} if role else {}
         self._client, self._bucket, self._clock, self._tell = client, bucket, clock, tell
 
     def find(self, name: str) -> Existing | None:
@@ -161,7 +168,7 @@ class Stacks:
         count, since = len(self.resources(existing)), self._last_event(existing.id)
         if existing.protected:
             self._protect(existing.name, protected=False)
-        self._client.delete_stack(StackName=existing.id)
+        self._client.delete_stack(StackName=existing.id, **self._role)
         events = self._follow(existing.id, existing.name, "DELETE", count, since)
         kept = (one for one in events if one["ResourceStatus"] == "DELETE_SKIPPED")
         return [f"{one['PhysicalResourceId']} ({one['ResourceType']})" for one in kept]
@@ -180,6 +187,7 @@ class Stacks:
             "Parameters": [{"ParameterKey": BUCKET, "ParameterValue": self._bucket.name}],
             "Tags": [{"Key": key, "Value": value} for key, value in stack.tags.items()],
             "Capabilities": ["CAPABILITY_NAMED_IAM"],
+            **self._role,
         }
 
     def _events(self, id_: str) -> Iterator[Json]:
@@ -204,6 +212,8 @@ class Stacks:
                     raise StackFailed(_failure(name, status, events))
             elif status.endswith("_FAILED"):
                 self._tell(f"  {resource}: {status}: {event.get('ResourceStatusReason', '')}")
+            elif status == "DELETE_IN_PROGRESS" and (why := event.get("ResourceStatusReason")):
+                self._tell(f"  {resource}: {why}")
             elif status == f"{operation}_COMPLETE" and resource not in done:
                 done.add(resource)
                 self._tell(f"  {len(done):>2} of {max(count, len(done))}  {resource}")

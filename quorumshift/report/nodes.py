@@ -262,11 +262,11 @@ def node_table(
     shown = [name for name in _HEAD if name not in optional or any(optional[name])]
     cells = [{name: one_line(line[_HEAD.index(name)]) for name in shown} for line in lines]
     for column, pattern in _DISPENSABLE:
-        if column in shown and max(map(len, _aligned(cells, shown))) > width:
+        if column in shown and max(map(len, aligned(cells, shown))) > width:
             cells = [line | {column: re.sub(pattern, "", line[column])} for line in cells]
-    if max(map(len, table := _aligned(cells, shown))) <= width:
+    if max(map(len, table := aligned(cells, shown))) <= width:
         return table
-    rests = _aligned(cells, shown[1:])
+    rests = aligned(cells, shown[1:])
     return [
         text
         for line, rest in zip(cells, rests, strict=True)
@@ -274,7 +274,8 @@ def node_table(
     ]
 
 
-def _aligned(cells: Sequence[Mapping[str, str]], columns: Sequence[str]) -> list[str]:
+def aligned(cells: Sequence[Mapping[str, str]], columns: Sequence[str]) -> list[str]:
+    """Return the lines of a table."""
     widths = {name: max(len(line[name]) for line in cells) for name in columns}
     return ["  ".join(f"{line[n]:<{widths[n]}}" for n in columns).rstrip() for line in cells]
 

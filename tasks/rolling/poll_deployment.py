@@ -21,5 +21,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     last, timing = state.optional(Poll, "observation"), state.timing
     first = Poll.first(state.deployment.id, w.clock.now(), timing.deadline_seconds, Phase.REPLACING)
     poll = guard().poll(last or first.taking(table(event, "deployment")), timing.poll_seconds)
-    print(as_json(poll_metrics(w.settings.service, poll, last), indent=None))
+    print(as_json(poll_metrics(w.settings.store, poll, last), indent=None))
     return dict(to_json(poll))

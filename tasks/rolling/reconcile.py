@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.messages.notice import kept
-from quorumshift.names import MIGRATE
+from quorumshift.names import FIRST, MIGRATE
 from quorumshift.usecases.maintenance import may_make_a_node_due
 from quorumshift.usecases.retries import RetryBudget
 from tasks.rolling.wiring import deployments, reconciler
@@ -21,6 +21,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``{"started", "reason"}``. For ``{"migrate": true}`` it only makes sure of the table."""
     w = wiring()
     if event.get(MIGRATE):
+        if event.get(FIRST):
+            deployments().store.begin()
         return {"started": "", "reason": f"state {deployments().store.load(migrates=True).serial}"}
     patience(context).call(lambda: w.maintainer.remember(event))  # no notice comes again
     budget = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS)

@@ -322,14 +322,27 @@ def short_lock(minutes, **more):
 
 
 def test_the_locks_of_outdated_tasks_must_not_run_out():
+    def after(seconds, **keys):
+        return fault(poll({"short_since": 1000.0 - seconds}), **keys)
+
     said = (
         "LocksRunOut: ECS does not renew the lock of n0, n1, and will stop that voter in 1.5 hours"
     )
-    assert fault(n0=short_lock(179.9), n1=short_lock(90)) == said
-    assert fault(n0=short_lock(9.001)).endswith("0.2 hours")
-    assert fault(n0=short_lock(180), n2=short_lock(1)) == ""
-    assert fault(n0=short_lock(1), limits=replace(LIMITS, roll_back_others=False)) == ""
-    assert fault(n1=short_lock(1, role=RaftRole.LEARNER)) == fault(n1={"locked_until": None}) == ""
+    assert after(180, n0=short_lock(179.9), n1=short_lock(90)) == said
+    assert after(180, n0=short_lock(9.001)).endswith("0.2 hours")
+    assert after(180, n0=short_lock(180), n2=short_lock(1)) == ""
+    assert after(180, n0=short_lock(1), limits=replace(LIMITS, roll_back_others=False)) == ""
+    assert after(180, n1=short_lock(1, role=RaftRole.LEARNER)) == ""
+    assert after(180, n1={"locked_until": None}) == ""
+    assert after(179, n0=short_lock(90)) == fault(n0=short_lock(90)) == ""
+
+
+@pytest.mark.parametrize(
+    ("before", "minutes", "since"), [(None, 90, 1000.0), (900.0, 90, 900.0), (900.0, 180, None)]
+)
+def test_a_short_lock_is_remembered_until_it_is_renewed(before, minutes, since):
+    seen = observation(MIXED, n0=short_lock(minutes))
+    assert verdict.remember_cluster(poll({"short_since": before}), seen).short_since == since
 
 
 def test_they_are_named_in_order():

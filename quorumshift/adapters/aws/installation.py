@@ -19,7 +19,7 @@ from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.text import and_list
-from quorumshift.names import MIGRATE
+from quorumshift.names import FIRST, MIGRATE
 from quorumshift.ports.system import Clock
 
 _PAUSE_SECONDS = 5.0
@@ -35,17 +35,22 @@ def why_unreached(lambdas: Any, function: str, clock: Clock, seconds: int, *, no
     return why
 
 
-def why_not_migrated(lambdas: Any, function: str, clock: Clock, seconds: int) -> str:
-    """Have ``function`` fill the guard's table. Say why it cannot in time; empty: it has."""
+def why_not_migrated(
+    lambdas: Any, function: str, clock: Clock, seconds: int, *, first: bool = False
+) -> str:
+    """Have ``function`` fill the guard's table. Say why it cannot in time; empty: it has.
+    ``first``: the stack is new."""
     until = clock.now() + seconds
-    while (why := _migrate(lambdas, function)) and clock.now() < until:
+    while (
+        why := _migrate(lambdas, function, {MIGRATE: True, FIRST: first})
+    ) and clock.now() < until:
         clock.sleep(_PAUSE_SECONDS)
     return why
 
 
-def _migrate(lambdas: Any, function: str) -> str:
+def _migrate(lambdas: Any, function: str, event: dict[str, bool]) -> str:
     try:
-        answer = lambdas.invoke(FunctionName=function, Payload=json.dumps({MIGRATE: True}).encode())
+        answer = lambdas.invoke(FunctionName=function, Payload=json.dumps(event).encode())
     except (ClientError, Transient) as refusal:
         said = message(refusal) if isinstance(refusal, ClientError) else refusal
         return f"Lambda did not run {function}: {said}"

@@ -58,7 +58,8 @@ def diagnosis(service: Service) -> tuple[Group, ...]:
 
     kind = server_kind(service.configuration.raft.dialect)
     needed = kind.environment(service.configuration.raft.waits_with)
-    file = str(service.options.config)
+    by_name = getattr(service.options, "guard", None)
+    file = f"the stack {service.names.stack}" if by_name else str(service.options.config)
     can = kind.capabilities(service.configuration.raft.without)
     expected = Expected(service.configuration, file, can, needed)
     return diagnose(expected, _facts(service, expected))

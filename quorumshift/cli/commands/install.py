@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import shlex
 import sys
 import tempfile
 from collections.abc import Callable, Sequence
@@ -14,9 +15,11 @@ from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.installation import run_module
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
+from quorumshift.domain.text import and_list
 from quorumshift.report.wrapping import folded, width
 
 if TYPE_CHECKING:
+    from quorumshift.adapters.aws.guards import InstalledGuard
     from quorumshift.install.assembly import Stack
     from quorumshift.install.bucket import PackageBucket
     from quorumshift.install.changes import ResourceChange, StackEnding
@@ -42,6 +45,12 @@ def add_install(command: Any) -> None:
         "usage; 4 refused before anything was touched; 130 interrupted."
     )
     _add_shared(command, "install", _install)
+    command.add_argument(
+        "--skip-check",
+        action="append",
+        metavar="NAME",
+        help="install although this check of `doctor` fails; may be repeated",
+    )
     add_libraries(command)
 
 
@@ -61,7 +70,7 @@ def add_uninstall(command: Any) -> None:
 def _add_shared(command: Any, name: str, act: Callable[[_Installer], int]) -> None:
     command.add_argument("--dry-run", action="store_true", help="only show what would change")
     command.add_argument("--yes", action="store_true", help="do not ask")
-    add_options(command)
+    add_options(command, needs_file=name == "install")
 
     def run(options: argparse.Namespace) -> int:
         if not (options.yes or options.dry_run or (sys.stdin.isatty() and sys.stderr.isatty())):
@@ -77,6 +86,7 @@ class _Installer:
 
     def __init__(self, command: str, service: Service) -> None:
         from quorumshift.adapters.clock import SystemClock
+        from quorumshift.cli.installed import changed_keys, configuration_of
         from quorumshift.install.bucket import PackageBucket
         from quorumshift.install.stacks import Stacks
 
@@ -86,11 +96,14 @@ class _Installer:
                 "the CDK (docs/getting-started.md)"
             )
         self.command, self.service, self.options = command, service, service.options
-        self.name = service.configuration.service.name
-        self.bucket: PackageBucket = PackageBucket(service.account, self.name)
+        self.name, environment = service.names.root, service.configuration.environment
+        self.bucket: PackageBucket = PackageBucket(service.account, self.name, environment)
         client = service.account.client("cloudformation")
-        self.stacks: Stacks = Stacks(client, self.bucket, SystemClock(), tell)
-        self.guard = f"{self.name}-deployment"
+        self.stacks: Stacks = Stacks(
+            client, self.bucket, SystemClock(), tell, environment.cloudformation_role
+        )
+        self.guard = service.names.stack
+        self.keys = changed_keys(configuration_of(service.installed), service.configuration)
 
     def find(self, name: str) -> Existing | None:
         """Describe one of our stacks. Raises ``InvalidRequest`` if it is somebody else's."""
@@ -101,13 +114,30 @@ class _Installer:
             raise InvalidRequest(f"Terraform manages the stack {name}, so {self.command} it there")
         return found
 
+    def own_guard(self, found: Existing | None) -> InstalledGuard | None:
+        """Read what the guard's stack has. Raises ``InvalidRequest`` if the team's app owns it."""
+        from quorumshift.adapters.aws.guards import read_guard
+
+        if not (found and found.works):
+            return None
+        own = read_guard(self.service.client("cloudformation"), self.name)
+        if own and own.in_own_app and not found.bucket:
+            what = "deploy" if self.command == "install" else "destroy"
+            raise InvalidRequest(
+                f"the stack {found.name} belongs to a CDK app of your own; run `cdk {what}` there"
+            )
+        return own
+
     def declined(self, changes: Sequence[ResourceChange]) -> StackEnding | None:
         """Show the changes, and ask. ``None``: go on."""
         from quorumshift.cli.commands.deploy import confirmed
+        from quorumshift.cli.installed import key_lines
         from quorumshift.install.changes import StackEnding, changes_text
 
         account = self.service.account
         tell(f"account {account.id} in {account.region}")
+        if self.keys:
+            tell("\n".join(("keys", *key_lines(self.keys))))
         tell(changes_text(changes, width()) or "only outputs change")
         if self.options.dry_run:
             return StackEnding.PREVIEWED
@@ -129,7 +159,7 @@ class _Installer:
 
         lists = {"changes": to_json(tuple(changes)), "nodes": to_json(tuple(nodes))}
         lines = [*(node_table(nodes, width=width()) if nodes else ()), *folded("", text, width())]
-        document = {"ending": ending, "message": text, **lists}
+        document = {"ending": ending, "message": text, **lists, "keys": self.keys}
         put(self.options.output, document, lambda: "\n".join(lines))
         return ExitCode.REFUSED if ending is StackEnding.REFUSED else ExitCode.OK
 
@@ -140,32 +170,64 @@ def _install(job: _Installer) -> int:
     from quorumshift.install.changes import StackEnding
 
     options, guard = job.options, job.find(job.guard)
+    own = job.own_guard(guard)
     warn_of_open_points(options.config)
-    # An upgrade may be what mends a check, and must not wait for a healthy cluster.
-    if _fails_checks(job.service) and not (guard and guard.works):
-        return job.end(StackEnding.REFUSED, (), "Nothing was installed: mend each FAIL first.")
+    if why := _in_the_way(job.service, own) or _failed_checks(job.service, updates=bool(own)):
+        return job.end(StackEnding.REFUSED, (), f"Nothing was installed. {why}")
     with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
         tell("writing the templates")
         libraries = ["--libraries", str(options.libraries)] if options.libraries else []
         where = ("--config", str(options.config), "--output", folder)
         if code := run_module("install", "infra", *where, *libraries):
             return code
-        stacks = stacks_of(Path(folder))
+        stacks = stacks_of(Path(folder), _kept_log(job, guard))
     ending, changes = _apply(job, stacks)
     if ending in (StackEnding.PREVIEWED, StackEnding.REFUSED):
         return job.end(ending, changes, "Nothing was changed.")
     return _show_locks(job, ending, changes)
 
 
-def _fails_checks(service: Service) -> bool:
-    """Run ``doctor``, and show the checks that fail or warn."""
+def _in_the_way(service: Service, own: InstalledGuard | None) -> str:
+    from quorumshift.adapters.aws.guards import every_guard
+    from quorumshift.install.obstacles import obstacles
+
+    guards = every_guard(service.client("cloudformation"), service.client("lambda"))
+    return " ".join(obstacles(service.configuration, own, guards))
+
+
+def _failed_checks(service: Service, *, updates: bool) -> str:
+    """Run ``doctor``, show the checks that fail or warn, and say why they refuse; empty: they do
+    not. An update may be what mends a check, and must not wait for a healthy cluster."""
     from quorumshift.cli.commands.doctor import diagnosis
     from quorumshift.doctor.checks import CheckState
     from quorumshift.doctor.report import troubles
+    from quorumshift.doctor.risks import failures, name_of
 
-    groups = diagnosis(service)
+    groups, skipped = diagnosis(service), service.options.skip_check or ()
+    checks = {name_of(one): one for group in groups for one in group.checks}
     tell(troubles(groups))
-    return any(group.state is CheckState.FAIL for group in groups)
+    needed, risks = failures(groups, skipped)
+    if needed and not updates:
+        skipping = " ".join(f"--skip-check {shlex.quote(one)}" for one in needed)
+        return f"The guard needs {and_list(needed)}: mend that. If doctor is wrong, add {skipping}"
+    if risks:
+        tell(f"risks of the cluster: {and_list(risks)}. Mend them afterwards, under the guard.")
+    messages, read = service.configuration.notifications, checks.get("subscriptions")
+    if not (messages.email or messages.slack_secret or (read and read.state is CheckState.OK)):
+        tell("nobody would get the guard's messages: set notifications.email or slack_secret")
+    return ""
+
+
+def _kept_log(job: _Installer, guard: Existing | None) -> str:
+    """The evidence log that an earlier guard has left; empty: there is none."""
+    from quorumshift.adapters.aws.client import every
+
+    made = job.stacks.resources(guard) if guard and guard.works else ()
+    if any(one.resource.startswith("Evidence") for one in made):
+        return ""
+    name, listing = job.service.settings.evidence_group, job.service.client("logs")
+    found = every(listing.describe_log_groups, "logGroups", logGroupNamePrefix=name)
+    return name if any(one["logGroupName"] == name for one in found) else ""
 
 
 def _apply(job: _Installer, stacks: Sequence[Stack]) -> tuple[StackEnding, list[ResourceChange]]:
@@ -234,15 +296,17 @@ def _uninstall(job: _Installer) -> int:
         if not job.options.dry_run:
             job.bucket.keep_only(None)
         return job.end(StackEnding.UNCHANGED, (), f"There is no stack {job.guard} here.")
+    job.own_guard(guard)
     changes = job.stacks.resources(guard)
     # Also after the question, which may have taken long.
     if not (why := job.service.views.why_needed()) and (ending := job.declined(changes)):
         return job.end(ending, changes, "Nothing was changed.")
     if why := why or job.service.views.why_needed():
         return job.end(StackEnding.REFUSED, (), why)
+    tell("AWS may take 45 minutes to delete functions in a VPC. The locks go after the functions.")
     kept = job.stacks.delete(guard)
     job.bucket.keep_only(None)
     text = "Removed. No lock of the guard is left, and nothing guards the next deployment."
     if kept:
-        text += f" Kept, until you delete it before you install again: {', '.join(kept)}."
+        text += f" Kept: {', '.join(kept)}."
     return job.end(StackEnding.DONE, changes, text)

@@ -61,7 +61,7 @@ def add_to(verb: Any) -> None:
         help="for protects_draining: an empty EC2 instance of the cluster, which is drained and "
         "then made active again",
     )
-    add_options(verb)
+    add_options(verb, needs_file=True)
     verb.set_defaults(run=run)
 
 

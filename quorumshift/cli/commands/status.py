@@ -135,7 +135,7 @@ def look_at_cluster(
     call."""
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.data import to_json
-    from quorumshift.domain.recovery.gaps import find_gaps
+    from quorumshift.domain.recovery.gaps import as_deployed, find_gaps
 
     try:
         cluster = Cluster(service)
@@ -147,11 +147,12 @@ def look_at_cluster(
     nodes, tasks = service.views.nodes(
         seen, cluster.policy, deploying=bool(deployment or look.busy)
     )
+    gaps = find_gaps(seen, as_deployed(cluster.policy, look), look.unguarded)
     found = {
         "cluster": to_json(cluster.verdict(seen)),
         "tasks": tasks,
         "nodes": to_json(nodes),
-        **service.views.health(seen, find_gaps(seen, cluster.policy, look.unguarded)),
+        **service.views.health(seen, gaps),
         "trouble": "",
     }
     return found, nodes, look.busy

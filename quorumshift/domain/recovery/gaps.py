@@ -6,13 +6,14 @@ The periodic reconciler notifies the operator of them and counts them for an ala
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.cluster.state import ClusterState, find_lost_quorum
 from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.handover.lock_record import MOST_MINUTES
 from quorumshift.domain.handover.locks import is_locked, is_ours, is_pinned, locked
 from quorumshift.domain.text import and_list
 
@@ -76,6 +77,14 @@ def cannot_observe(error: str) -> Gap:
         "this by half of raft.lock_minutes"
     )
     return Gap("cannot-observe", f"The periodic reconciler has failed: {error.rstrip('. ')}", fix)
+
+
+def as_deployed(policy: Policy, look: ClusterState) -> Policy:
+    """Return the policy with the duration of the locks that the functions take. A guard of 0.2.0
+    does not say it, and had the default of blue/green."""
+    is_old = look.release and look.release.version == "0.2.0"
+    usual = Policy().lock_minutes if is_old and policy.lock_minutes == MOST_MINUTES else None
+    return replace(policy, lock_minutes=look.lock_minutes or usual or policy.lock_minutes)
 
 
 def _membership(seen: ClusterObservation) -> Gap | None:

@@ -117,7 +117,7 @@ class Rolling(Engine):
 
         settings = context.settings
         return Store(
-            DynamoTable(context.client("dynamodb", _WAIT_SECONDS), guard_table(settings.service)),
+            DynamoTable(context.client("dynamodb", _WAIT_SECONDS), guard_table(settings.store)),
             context.client("logs", _WAIT_SECONDS),
             settings.evidence_group,
             context.clock,

@@ -39,7 +39,7 @@ class Resources(EngineResources):
             arns.of("ecs", "service-deployment", f"{arns.names.cluster}/{one}/*")
             for one in arns.service_names
         )
-        table = arns.of("dynamodb", "table", guard_table(arns.names.service))
+        table = arns.of("dynamodb", "table", guard_table(arns.names.store))
         resources = {
             functions.START_DEPLOY: [arns.state_machine(deploy)],
             functions.LIST_DEPLOYS: [arns.state_machine(deploy)],

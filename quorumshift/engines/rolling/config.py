@@ -117,6 +117,8 @@ def _check_cluster(configuration: Configuration, origin: Origin) -> None:
         )
     if configuration.adopt.other_roles and not services:
         origin.refuse("adopt.other_roles", "needs cluster.services; remove the key")
+    if configuration.adopt.other_security_groups and not services:
+        origin.refuse("adopt.other_security_groups", "needs cluster.services; remove the key")
     if configuration.cluster.other_containers and not services:
         origin.refuse("cluster.other_containers", "needs cluster.services; remove the key")
     if services and named and named not in services:
@@ -133,6 +135,10 @@ KEYS = OwnKeys(
         "cluster.services": "only it deploys one service for each node",
         "cluster.other_containers": "only it deploys one service for each node",
         "adopt.other_roles": "only it deploys one service for each node",
+        "adopt.other_security_groups": "only it deploys one service for each node",
+        "names.by_guard": "only it has a guard",
+        "environment.cloudformation_role": "only it is installed by `quorumshift install`",
+        "environment.upload_key": "only it is installed by `quorumshift install`",
         "cluster.membership": "blue/green always changes the members",
         "cluster.may_scale_to_zero": "only it releases the locks of a cluster without tasks",
         "deployment.node_minutes": "only it replaces one node at a time",

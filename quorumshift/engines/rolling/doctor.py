@@ -103,7 +103,7 @@ def read_retirement_wait(aws: Aws) -> str | None:
 @query("logs:GetLogEvents")
 def read_due(aws: Aws) -> DuePlan | None:
     """Read the reconciler's plan for the voters that AWS is going to stop, if there are any."""
-    group, clock = evidence_group(aws.expected.configuration.names.service), SystemClock()
+    group, clock = evidence_group(aws.expected.configuration.names.store), SystemClock()
     plans = Stream(DuePlan, DUE, aws("logs"), group, clock)
     plan = next(plans.newest_first(clock.now() - RECENT_SECONDS), None)
     return plan if plan and plan.is_recent(clock.now()) else None
@@ -163,7 +163,11 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         if mapped and not mapped & {*expected.raft_ports}:
             images = listed(one.image for one in definition.containers if one.ports)
             seen_there = f"{images} maps {numbers(sorted(mapped)[:10])}, and not {kind}'s {port}"
-            checks.fail("server", seen_there, f"{fix}. If it answers, create the stacks")
+            if definition.described.get("networkMode") == "host":  # which needs no mapping
+                checks.warn("server", seen_there, f"if it does not listen there, {fix}")
+            else:
+                skip = "If it answers, run `quorumshift install --skip-check server`"
+                checks.fail("server", seen_there, f"{fix}. {skip}")
 
 
 @check("Raft")

@@ -197,6 +197,8 @@ class Memory:
     earlier_alarms: tuple[str, ...] | None = None
     """The cluster's own alarms from before the new version had a member."""
     unsupported_since: float | None = None
+    short_since: float | None = None
+    """Since when the lock of an outdated task is overdue."""
     copies: Compared | None = None
     rolled_back_at: float = 0.0
     """When the rollback last took in further services."""

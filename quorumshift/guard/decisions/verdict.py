@@ -42,6 +42,8 @@ _LONGEST_GAP = 10.0
 """The most seconds that one observation stands for."""
 _LOADING_SECONDS = 120.0
 """For so long a node's last progress counts. To apply one snapshot may take a while."""
+_RENEWAL_SECONDS = 180.0
+"""A lock may be short only because the setting was. By then two polls have tried to renew it."""
 _READ_LOG = "Read the task's log with `quorumshift report`, fix the image, and deploy it again."
 
 
@@ -77,7 +79,9 @@ def remember_cluster(last: Poll, seen: Observation) -> Memory:
             memory = replace(memory, steady_since=now, elections=(*recent, now))
         memory = replace(memory, term=facts.health.term or 0, leader=str(leader.task))
     since = (memory.unsupported_since or now) if facts.observation.unsupported else None
-    return memory.having(unsupported_since=since, sole_copies=_sole_copies(memory, facts))
+    short = (memory.short_since or now) if why_locks_run_out(seen) else None
+    copies = _sole_copies(memory, facts)
+    return memory.having(unsupported_since=since, short_since=short, sole_copies=copies)
 
 
 def _sole_copies(memory: Memory, facts: Facts) -> dict[str, tuple[str, ...]]:
@@ -196,7 +200,8 @@ def _bad(
         return
     yield from _misbehaviour(poll, seen, record)
     yield from _copies_not_whole(memory, seen, record)
-    if limits.roll_back_others is not False and (why := why_locks_run_out(seen)):
+    refused = memory.short_since is not None and seen.at - memory.short_since >= _RENEWAL_SECONDS
+    if refused and limits.roll_back_others is not False and (why := why_locks_run_out(seen)):
         yield fault(LOCKS_RUN_OUT, why, "Deploy again when no approval or freeze holds it up.")
 
 

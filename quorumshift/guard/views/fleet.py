@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.facts import derive_facts
-from quorumshift.domain.handover.lock_record import MOST_MINUTES
+from quorumshift.domain.recovery.gaps import as_deployed
 from quorumshift.guard.decisions.identity import Identity, outsiders
 from quorumshift.guard.decisions.memory import Limits, Observation
 from quorumshift.guard.decisions.services import ServiceTasks
@@ -35,8 +35,8 @@ class FleetState:
     seen: ClusterObservation
     services: tuple[ServiceTasks, ...]
     busy: str
-    lock_minutes: int | None = None
-    """For how long the deployed functions lock; ``None``: they do not say."""
+    policy: Policy
+    """As the deployed functions have it."""
 
     @property
     def tasks(self) -> dict[str, Collection[str]]:
@@ -52,11 +52,12 @@ def reader_of(service: Service) -> NodeByNode:
 def observe_fleet(service: Service) -> FleetState:
     """A function observes the nodes, and this machine lists the tasks. Both are repeated until
     they agree. Raises ``ObservationFailed``."""
+    cluster = Cluster(service)
     for _ in range(_TRIES):
-        look, services = Cluster(service).look(None), reader_of(service).services()
+        look, services = cluster.look(None), reader_of(service).services()
         tasks = {node.task for node in look.cluster.nodes if node.task}
         if tasks == {task for one in services for task in one.tasks}:
-            return FleetState(look.cluster, services, look.busy, look.lock_minutes)
+            return FleetState(look.cluster, services, look.busy, as_deployed(cluster.policy, look))
     raise ObservationFailed("tasks started or stopped while they were observed; try again")
 
 
@@ -81,10 +82,7 @@ def predict(
     """Plan what follows if the services with these names are deployed now."""
     cluster, managed = Cluster(service), service.settings.manages_members
     services = outdating(state.services, deployed)
-    dialect, policy, busy = cluster.dialect, cluster.policy, bool(state.busy)
-    # The functions of 0.2.0 do not say, and their default was that of blue/green.
-    unsaid = Policy().lock_minutes if policy.lock_minutes == MOST_MINUTES else policy.lock_minutes
-    policy = replace(policy, lock_minutes=state.lock_minutes or unsaid)
+    dialect, policy, busy = cluster.dialect, state.policy, bool(state.busy)
     return preview_nodes(
         state.seen,
         services,

@@ -17,6 +17,7 @@ from greenlet import getcurrent
 
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
+from tests.adapters.aws.api import Api, refusal
 from tests.crash.aws import ALARM, when
 from tests.crash.faults import read
 from tests.crash.machines import ARNS, DEPLOY, Execution
@@ -198,9 +199,9 @@ class Terminal:
 @contextlib.contextmanager
 def keyboard(world: RollingWorld) -> Iterator[None]:
     """Commands that are run from here on see this world, and its time."""
-    hub = world.hub
+    hub, stacks = world.hub, Api("cloudformation", get_template=refusal("ValidationError"))
     account = SimpleNamespace(
-        client=lambda name, *_: world.calls.client(name),
+        client=lambda name, *_: stacks if name == "cloudformation" else world.calls.client(name),
         arn=lambda _, what: ARNS[what.rpartition("-")[2]],
         repository=lambda _: REPOSITORY,
         id=ACCOUNT,

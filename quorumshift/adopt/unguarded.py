@@ -1,0 +1,87 @@
+"""Finds the services of a region that look like a cluster, and that no guard has."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import Any
+
+from quorumshift.adapters.aws.client import chunks, every
+from quorumshift.adapters.aws.guards import WORKERS, InstalledGuard
+from quorumshift.adopt import presets
+from quorumshift.adopt.running_service import RunningContainer, server_kind_of
+from quorumshift.doctor.service import mapped_ports
+
+Json = Mapping[str, Any]
+_FEWEST_NODES = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Unguarded:
+    """Services that look like one cluster.
+
+    ``cluster``: the ECS cluster.
+    ``services``: one with all nodes, or one for each.
+    ``server``: the server kind or the preset that their image or ports suggest.
+    ``nodes``: how many tasks they want.
+    """
+
+    cluster: str
+    services: tuple[str, ...]
+    server: str
+    nodes: int
+
+
+def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded]:
+    """Return them in the order of their names. Only services with rolling deployments count."""
+
+    def named(cluster: str) -> list[tuple[str, list[str]]]:
+        arns = every(ecs.list_services, "serviceArns", cluster=cluster, maxResults=100)
+        free = [n for n in map(_name, arns) if not any(one.covers(cluster, [n]) for one in guards)]
+        return [(cluster, some) for some in chunks(free, 10)]
+
+    def described(which: tuple[str, list[str]]) -> list[tuple[str, Json]]:
+        found = ecs.describe_services(cluster=which[0], services=which[1])["services"]
+        return [(which[0], one) for one in found if _may_be_nodes(one)]
+
+    def server(revision: str) -> str:
+        return _server(ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])
+
+    with ThreadPoolExecutor(WORKERS) as pool:
+        clusters = map(_name, every(ecs.list_clusters, "clusterArns"))
+        batches = [one for its in pool.map(named, clusters) for one in its]
+        services = [one for its in pool.map(described, batches) for one in its]
+        revisions = sorted({one["taskDefinition"] for _, one in services})
+        servers = dict(zip(revisions, pool.map(server, revisions), strict=True))
+    together: dict[tuple[str, str, str], dict[str, int]] = defaultdict(dict)
+    for cluster, one in services:
+        name, desired = one["serviceName"], one["desiredCount"]
+        own = name if desired > 1 else ""
+        together[cluster, servers[one["taskDefinition"]], own][name] = desired
+    found = (
+        Unguarded(cluster, tuple(sorted(its)), kind, sum(its.values()))
+        for (cluster, kind, _), its in together.items()
+        if kind and sum(its.values()) >= _FEWEST_NODES
+    )
+    return sorted(found, key=lambda one: (one.cluster, one.services))
+
+
+def _name(arn: str) -> str:
+    return arn.rpartition("/")[2]
+
+
+def _may_be_nodes(service: Json) -> bool:
+    controller = (service.get("deploymentController") or {}).get("type") or "ECS"
+    strategy = (service.get("deploymentConfiguration") or {}).get("strategy") or "ROLLING"
+    return (controller, strategy) == ("ECS", "ROLLING") and service["desiredCount"] > 0
+
+
+def _server(definition: Json) -> str:
+    containers = (
+        RunningContainer(one["name"], 0, one.get("image", ""), tuple(mapped_ports(one)))
+        for one in definition.get("containerDefinitions") or ()
+    )
+    kinds = (presets.of_image(one.image_name) or server_kind_of(one) for one in containers)
+    return next(filter(None, kinds), "")

@@ -1,0 +1,108 @@
+"""Reads the quorum and the phase of each guard, for ``quorumshift list``."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, cast
+
+from quorumshift.adapters.aws.account import readable_errors
+from quorumshift.adapters.aws.client import Client
+from quorumshift.adapters.aws.functions import ObserveFunction
+from quorumshift.adapters.aws.guards import InstalledGuard
+from quorumshift.config.settings import Settings
+from quorumshift.domain.cluster.health import assess
+from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.guard.decisions.outage import says_leaderless
+from quorumshift.guard.decisions.record import BACK
+from quorumshift.names import Names
+from quorumshift.wiring import Wiring
+
+if TYPE_CHECKING:
+    from quorumshift.engines.base import Context
+    from quorumshift.guard.records import RollingDeployments
+
+_WORKERS = 25
+
+
+@dataclass(frozen=True, slots=True)
+class GuardRow:
+    """One guard.
+
+    ``guard``: its name, for ``--guard``.
+    ``cluster``: the ECS cluster.
+    ``services``: the ECS services that run its nodes.
+    ``release``: the version of quorumshift that is installed.
+    ``quorum``: whether the cluster has one; ``None``: that is not known.
+    ``healthy``: how many voters are healthy, or how many declared nodes are ready.
+    ``nodes``: how many there should be.
+    ``phase``: ``idle``, ``deploying``, ``rolling back``, ``held`` or ``unlocked``; empty: unknown.
+    ``trouble``: why something is not known.
+    """
+
+    guard: str
+    cluster: str
+    services: tuple[str, ...]
+    release: str
+    quorum: bool | None = None
+    healthy: int = 0
+    nodes: int = 0
+    phase: str = ""
+    trouble: str = ""
+
+
+class _Reader(Wiring):
+    """The wiring of a command, from the settings of a guard's own functions."""
+
+    def __init__(self, guard: InstalledGuard, client: Callable[..., Client]) -> None:
+        super().__init__(Settings.read(guard.variables), client)
+        self.names = Names(guard.name, guard.services[0])
+
+    @property
+    def context(self) -> Context:
+        return super().context._replace(executions=lambda: self.executions)
+
+    def phase(self) -> dict[str, Any]:
+        deployments = cast("RollingDeployments", self.deployments)
+        if deployments.unlock_now():
+            return {"phase": "unlocked"}
+        if not (active := deployments.active()):
+            return {"phase": "idle"}
+        if (record := deployments.newest()) and record.id == active and not record.is_open:
+            return {"phase": "held"}
+        return {"phase": "rolling back" if active.endswith(BACK) else "deploying"}
+
+    def health(self) -> dict[str, Any]:
+        seen = (
+            ObserveFunction(self.client("lambda"), self.deployments, self.names).look(None).cluster
+        )
+        found, quorum = assess(seen, self.policy).evidence, None
+        if find_lost_quorum(seen) or says_leaderless(seen):
+            quorum = False
+        elif found.leader and found.tolerance is not None and not seen.declared:
+            quorum = found.tolerance >= 0
+        nodes = max(len(found.voters), seen.desired_voters)
+        return {"quorum": quorum, "healthy": len(found.healthy), "nodes": nodes}
+
+
+def rows_of(
+    guards: Sequence[InstalledGuard], client: Callable[..., Client]
+) -> tuple[GuardRow, ...]:
+    """Read all guards side by side. What fails for one does not hide the others."""
+
+    def row_of(guard: InstalledGuard) -> GuardRow:
+        row = GuardRow(guard.name, guard.cluster, guard.services, guard.release)
+        if not guard.variables:
+            return replace(row, trouble="its functions do not exist; look at its stack")
+        for read in (_Reader.phase, _Reader.health):
+            try:
+                with readable_errors(Names(guard.name)):
+                    row = replace(row, **read(_Reader(guard, client)))
+            except ObservationFailed as error:
+                row = replace(row, trouble=str(error))
+        return row
+
+    with ThreadPoolExecutor(_WORKERS) as pool:
+        return tuple(pool.map(row_of, guards))

@@ -1,0 +1,47 @@
+"""Parts the failed checks into those that keep a guard from working, and the cluster's own risks.
+
+The fix of a risk is often a deployment, and that should run under the guard.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from quorumshift.doctor.checks import Check, CheckState, Group
+
+_RISKY_GROUPS = ("voters", "roles", "images", "notifications", "schedule")
+_RISKS = {"network": ("zones", "tasks ↔ tasks")}
+"""Group → its only risks."""
+_NEEDED = {
+    "service": (
+        *("cluster", "service", "ARN of the service", "controller", "task definition"),
+        "container",
+    ),
+    "deployment": ("strategy", "scheduling", "tasks", "percentages", "host ports"),
+    "Raft": ("server",),
+}
+"""Group → its only checks that the guard needs. A server kind may add any other."""
+
+
+def name_of(check: Check) -> str:
+    """Return a check's name without the services that it is about."""
+    return check.name.partition(" (")[0]
+
+
+def is_risk(group: str, name: str) -> bool:
+    """Whether the guard works although this check fails."""
+    if group in _NEEDED:
+        return name not in _NEEDED[group]
+    return group in _RISKY_GROUPS or name in _RISKS.get(group, ())
+
+
+def failures(groups: Sequence[Group], skipped: Collection[str]) -> tuple[list[str], list[str]]:
+    """Return the names of the failed checks that the guard needs, and of the risks."""
+    failed = dict.fromkeys(one for one in _failed(groups) if one[1] not in skipped)
+    needed = [name for group, name in failed if not is_risk(group, name)]
+    return needed, [name for group, name in failed if is_risk(group, name)]
+
+
+def _failed(groups: Sequence[Group]) -> Iterator[tuple[str, str]]:
+    for group in groups:
+        yield from ((group.name, name_of(c)) for c in group.checks if c.state is CheckState.FAIL)
