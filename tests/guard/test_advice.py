@@ -14,7 +14,7 @@ from quorumshift.guard.decisions.identity import Identity, outsiders, sparing
 from quorumshift.guard.decisions.record import Status
 from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.watch import Watch
-from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation
+from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
 from tests.guard.test_decision import BEGUN, MANAGED, OLD, ONE, STATIC, three, turned
 from tests.guard.test_outage import ALONE, DECLARED, SAID, STALLED, TWO
 
@@ -36,7 +36,9 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (OLD, None, {}, ""),
         (BEGUN, three(), TWO, "`quorumshift unlock s1 s2`"),
         (BEGUN, three(**HELD), TWO, "`quorumshift unlock s1 s2`"),
-        (BEGUN, three(**HELD, ended_by=EndedBy.CHECK), SAID, ""),
+        (BEGUN, three(**HELD, ended_by=EndedBy.CHECK), SAID, "deploy a fix"),
+        (ONE, three(**HELD, ended_by=EndedBy.CHECK), SAID, ""),
+        (OLD, None, {"n1": says(complaint="is cut off"), **DECLARED}, "`quorumshift replace s1`"),
         (OLD, None, {"n1": DOWN}, "`quorumshift replace s1`"),
         (OLD, None, {"n1": DOWN, **DECLARED}, "`quorumshift replace s1`"),
         (OLD, None, SAID, "`quorumshift replace s1`"),

@@ -51,8 +51,10 @@ def before_all(seen: Observation, limits: Limits) -> str:
         return _recovery(lost, limits)
     if limits.managed and is_down(seen, limits):
         return _BLIND
-    if not (found and found.waiting):
-        return ""
+    if not (found and found.waiting):  # to go back would not help the old nodes
+        return (
+            _without_command(found, seen) if found and found.of_old_nodes and on_hold(seen) else ""
+        )
     if (coming := starting(seen)) and known_broken(cluster, seen.services) and not found.gone:
         return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
     return (
@@ -100,13 +102,18 @@ def hung(seen: Observation, limits: Limits) -> list[Node]:
         spare = [node for node in known_broken(cluster, seen.services) if not node.report]
     elif facts.known and not cluster.unsupported:
         needed = len(seen.tasks) - 1 if cluster.declared else quorum(len(cluster.voters))
-        out = [n for n in cluster.nodes if not (n.report and (n.report.leader or cluster.declared))]
+        out = [n for n in cluster.nodes if not _takes_part(n, declared=cluster.declared)]
         spare = out if len(facts.health.healthy) >= needed else []
     else:
         return []
     kept = (one for one in _marked(seen) if one.may_retire and one.name not in _judged(seen))
     current = {task for one in kept for task in one.current}
     return [n for n in spare if n.task in current and is_ours(n, cluster.at)]
+
+
+def _takes_part(node: Node, *, declared: bool) -> bool:
+    report = node.report
+    return bool(report and (not report.complaint if declared else report.leader))
 
 
 def with_advice(gap: Gap, advice: str) -> Gap:

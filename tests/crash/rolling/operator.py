@@ -34,7 +34,7 @@ class Operator:
         self.typed: list[str] = []
         self.last = "no message came"
         self._next_look = self._told_at = 0.0
-        self._is_typing = False
+        self._is_typing = self._was_refused = False
         self._told: tuple[object, str | None] = (None, None)
         publish = world.aws.operations["sns"]["publish"]
 
@@ -44,6 +44,7 @@ class Operator:
                 is_command = advice and "deploy a fix" not in advice[1]
                 self._told = self._state(), command_in(advice[1]) if is_command else None
                 self._told_at = world.hub.now
+                self._was_refused |= "(DeploymentActive)" in given["Subject"]
                 self._look_after(REACTS_SECONDS)
             return publish(**given)
 
@@ -93,11 +94,13 @@ class Operator:
             self._type(f"{line} {_OPTIONS[line.split()[0]]}")
             return True
         is_needed = status["hold"] or not world.is_whole()  # the nodes' logs tell
-        if is_needed and re.search("deploy a (fix|good version)", self.last):
+        again = self._was_refused and not status["execution"]  # "wait, then deploy again"
+        if again or (is_needed and re.search("deploy a (fix|good version)", self.last)):
+            self._was_refused = False
             self.typed.append("a fix")
             world.update_all(world.register(f"fix {len(self.typed)}"))
             return True
-        return False
+        return self._was_refused
 
     def _was_out(self, since: float) -> bool:
         """Whether a part of AWS, or the way to the nodes, was down since then."""

@@ -66,6 +66,16 @@ BAD_DAYS = {
         "hang@0#1 bad:crashes@0 update@75.4",
     ),
     "all voters answer, and none reaches another": ("static,outside,one-way", 5, "cut@0#5"),
+    "a declared node stays up, and is not ready": (
+        "static,declared,outside",
+        3,
+        "cut@324.5#2 bad:crashes@0",
+    ),
+    "the old nodes hang while a bad version is held": (
+        "static,declared,outside,older",
+        5,
+        "hang@188#3 bad:voter@0+180",
+    ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 
