@@ -153,6 +153,17 @@ GUARDS_ONE = {
     "adopt.functions_security_group": "sg-0123456789abcdef1",
 }
 """One service with all nodes, whose tasks have no role. Its owner lets the functions in."""
+NAMED_AFTER_A_SERVICE = {"names.service": "zk-1"}
+IN_A_COMPANY = {
+    **NAMED_AFTER_A_SERVICE,
+    "service.name": "staging",
+    "names.cluster": "staging",
+    "names.by_guard": True,
+    "adopt.other_security_groups": ["sg-0123456789abcdef2", "sg-0123456789abcdef3"],
+    "environment.tags": {"team": "data"},
+    "environment.cloudformation_role": HOOK_ROLE,
+    "environment.upload_key": "arn:aws:kms:us-east-1:123456789012:key/1234abcd",
+}
 _DECLARED = {"raft.dialect": "declared", "raft.http": {}, "raft.without": []}
 READY_BY_HTTP = {**_DECLARED, "raft.declared.ready": "/ready"}
 READY_BY_ECS = {**_DECLARED, "raft.declared.ready_container": "probe"}
@@ -203,6 +214,7 @@ def _described() -> list[Described]:
         *((SMALLEST, changed) for changed in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
         *((ROLLING, changed) for changed in ({}, GUARDS_NINE, GUARDS_ONE)),
         *((ROLLING, changed) for changed in (READY_BY_HTTP, READY_BY_ECS)),
+        *((ROLLING, changed) for changed in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
         (SMALLEST, CREATED_ROLLING),
     ]
 

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorumshift import registry
-from quorumshift.config import checked, load
+from quorumshift.config import Configuration, Deployment, Raft, Service, checked, load
 from quorumshift.config.keys import OPTIONAL_SECRET, OwnKeys, key, keyword, one_of
 from quorumshift.config.reading import load_raft
 from quorumshift.config.settings import RESOURCES, Settings
@@ -107,3 +107,24 @@ def test_a_table_that_a_program_built_is_checked(write):
     found = load(write(TOY))
     with pytest.raises(InvalidConfiguration, match="size must be small"):
         checked(replace(found, raft=replace(found.raft, options=Groups("huge"))))
+
+
+@pytest.mark.parametrize(
+    "raft",
+    [
+        {},
+        {"lock_minutes": 360},
+        {"dialect": "consul"},
+        {"dialect": "consul", "without": ()},
+    ],
+)
+def test_the_same_keys_mean_the_same_in_python_as_in_a_file(tmp_path, raft):
+    keys = {f"raft.{key}": [*one] if key == "without" else one for key, one in raft.items()}
+    file = tmp_path / "quorumshift.toml"
+    file.write_text('format = 3\n[service]\nname = "orders"\n[deployment]\nengine = "rolling"\n')
+    built = Configuration(
+        Service("orders"), raft=Raft(**raft), deployment=Deployment(engine="rolling")
+    )
+    assert checked(built) == (written := load(file, keys))
+    assert (written.shifts_traffic, written.brings_hooks) == (False, False)
+    assert (written.watched_alarms, written.brought_alarms) == ([], None)

@@ -648,3 +648,28 @@ def test_a_bad_version_repairs_the_cluster_only_once_it_is_the_last_one():
 def test_ecs_may_show_a_deployment_by_its_counts_or_by_its_tasks(listed, tasks):
     seen = replace(observation(tasks, desired=3, n3=OUTSIDE), services=observation(listed).services)
     assert decide(seen, Poll.without_execution(900.0), MANAGED).poll.rule is Rule.NOT_FOLLOWED
+
+
+@pytest.mark.parametrize(
+    ("changed", "ends"),
+    [
+        ({}, True),
+        ({"known": record("good0", "good0", **RESTORING)}, True),
+        ({"known": record("good0", "good0")}, False),
+        ({"at": 881.0}, False),
+        ({"kind": StepKind.LOCK}, False),
+        ({"address": "n9"}, False),
+        ({"inherited": ()}, False),
+        ({"n3": {"report": None}}, False),
+        ({"n3": LEARNS}, False),
+        ({"n0": UNLOCKED}, False),
+    ],
+)
+def test_a_rollback_ends_a_task_from_before_that_does_not_join(changed, ends):
+    keys = {"at": 880.0, "kind": StepKind.ADMIT, "address": "n3", "n3": OUTSIDE} | changed
+    last = DoneStep(keys.pop("at"), keys.pop("kind"), keys.pop("address"), "")
+    known = keys.pop("known", record(status=Status.ROLLING_BACK, bad=("new1",), tried="new1"))
+    memory = {"inherited": keys.pop("inherited", ("s0/good0/3",))}
+    text, poll = "new1 new1 new1 good0 > good0", {"steps": (last,)}
+    step = decided(text, known, MANAGED, memory=memory, poll=poll, **keys).move.step
+    assert (step is not None and (step.kind, step.address) == (StepKind.END, "n3")) is ends

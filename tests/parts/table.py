@@ -42,6 +42,7 @@ _BEYOND_THE_GATE = (
     # They run whole commands.
     "tests/cli/",
     "tests/doctor/",
+    "tests/install/",
     "tests/engines/rolling/test_adoption.py",
     "tests/engines/rolling/test_commands.py",
     # They simulate whole deployments, and list no seed that has found a bug.

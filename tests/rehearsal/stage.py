@@ -49,7 +49,8 @@ class Stage:
 
     def run(self, code: int, verb: str, *arguments: str) -> tuple[str, str]:
         """Call the command, which must end with ``code``; what it said to either side."""
-        config = () if "--config" in arguments else ("--config", str(self.described))
+        named = verb == "list" or {"--config", "--guard"} & {*arguments}
+        config = () if named else ("--config", str(self.described))
         command = [verb, *config, *arguments]
         self.note(command)
         try:

@@ -13,6 +13,7 @@ from awsstage.testing.service import until
 from quorumshift.config import load
 from quorumshift.config.settings import evidence_group
 from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.releases import VERSION
 from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
 from tests.pages.blocks import is_excerpt, shown
 from tests.pages.test_output import INSTALLS
@@ -170,6 +171,29 @@ def the_operator_overrules(stage: Stage) -> None:
     assert stage.json(0, "watch")["ending"] == "deployed"
 
 
+BY_NAME = (
+    *("doctor", "uninstall --yes", "deploy --yes --image v1", "status", "watch", "wait", "report"),
+    *("approve", "reject", "verify", "stop", "pause", "unlock --all --yes", "resume"),
+    *("rollback --yes", "replace node --yes", "recover", "history", "plan"),
+)
+
+
+def no_file_is_needed_on_call(stage: Stage) -> None:
+    configuration, voters = load(stage.described), nodes(stage)
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    found, name = stage.json(0, "list", *where), configuration.service.name
+    (guard,) = found["guards"]
+    assert (guard["guard"], guard["services"]) == (name, [*configuration.ecs_services])
+    assert (guard["quorum"], guard["healthy"], guard["phase"]) == (True, 3, "idle")
+    assert (guard["release"], found["unguarded"]) == (VERSION, [])
+    assert re.search(rf"{name} +\S+ +yes +3 of 3 +idle", stage.run(0, "list")[0])
+    by_name = stage.json(0, "status", "--guard", name)["nodes"]
+    assert [one["task"] for one in by_name] == [one["task"] for one in voters]
+    assert stage.run(0, "status")[1] == "", "the file is what is installed"
+    for line in BY_NAME:
+        assert "there is no guard 'nobody'" in stage.run(2, *line.split(), "--guard", "nobody")[1]
+
+
 def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     configuration, before = load(stage.described), protected(stage)
     (stage.folder / "python").mkdir()
@@ -187,17 +211,20 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert protected(stage) == dict.fromkeys(before, True)
     assert stage.run(0, "uninstall", "--yes")[0].startswith("Removed.")
     assert (protected(stage), left()) == (dict.fromkeys(before, False), [])
+    (unguarded,) = stage.json(0, "list")["unguarded"]
+    assert unguarded["services"] == [*configuration.ecs_services]
     assert "so it is lost" in " ".join(stage.run(1, "plan")[0].split())
 
     planned = stage.json(0, *install, "--dry-run", *where)
     assert ({one["action"] for one in planned["changes"]} >= {"add"}, left()) == (True, [])
-    taken = {"logGroupName": evidence_group(configuration.names.service)}
+    taken = {"logGroupName": configuration.names.shared_logs}
     stage.client("logs").create_log_group(**taken)
     why = stage.run(1, *install, "--yes")[1].splitlines()[-1]
-    assert re.search(r"Evidence\w+ \(AWS::Logs::LogGroup\) failed: .*exists.* Nothing of it", why)
+    assert re.search(r"SharedLogs\w+ \(AWS::Logs::LogGroup\) failed: .*exists.* Nothing of it", why)
     assert stage.client("lambda").list_functions()["Functions"] == []
     stage.client("logs").delete_log_group(**taken)
-    printed = stage.run(0, *install, "--yes")[0]
+    stage.client("logs").create_log_group(logGroupName=evidence_group(configuration.names.store))
+    printed = stage.run(0, *install, "--yes", "--skip-check", "server")[0]
     assert [is_excerpt(shown(block)[0][1], printed) for block in INSTALLS] == [True, True]
     assert protected(stage) == dict.fromkeys(before, True)
 
@@ -207,6 +234,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     changed.write_text(re.sub(r"node_minutes = \d+", "node_minutes = 77", text))
     done = stage.json(0, *install, "--yes", "--config", str(changed))
     assert {one["action"] for one in done["changes"]} == {"modify"}
+    assert {key: one["to"] for key, one in done["keys"].items()} == {"deployment.node_minutes": 77}
     assert protected(stage) == dict.fromkeys(before, True)
 
 
@@ -238,9 +266,17 @@ STEPS = (
         ),
     ),
     Step(
+        no_file_is_needed_on_call,
+        uses=(
+            "list --region --profile --debug --output",
+            *(f"{line.split()[0]} --guard" for line in BY_NAME),
+        ),
+    ),
+    Step(
         the_guard_is_removed_and_installed_again,
         uses=(
             "install --dry-run --yes --libraries --config --region --profile --debug --output",
+            "install --skip-check",
             "uninstall --dry-run --yes --config --region --profile --debug --output",
         ),
     ),

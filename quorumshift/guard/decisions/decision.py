@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.observation import Node
+from quorumshift.domain.cluster.observation import Node, RaftRole
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause, approval_of
 from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
@@ -38,6 +38,8 @@ from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
 from quorumshift.guard.decisions.services import ServiceTasks, unsettled
 from quorumshift.guard.decisions.state import State
 
+_JOINS_SECONDS = 120.0
+"""A task that has run for a while answers sooner after its admission."""
 _SHOWS_SECONDS = 5.0
 """How long ECS usually needs to show a change."""
 _NEED_A_QUORUM = (Rule.STABILISING, Rule.CHECKS, Rule.BAKING)
@@ -340,6 +342,8 @@ class _Decider:
             move = drains.with_requests(move, seen.facts, each, poll.steps, self.limits.requests)
         if record and not move.step and (step := self._rescue(record, each, gate)):
             move = Move(step.reason, step, due=move.due)
+        if record and (poll.is_rollback or record.restores) and (step := self._end_hung(move)):
+            move = Move(step.reason, step, due=move.due)
         rule = move.rule or next((one.rule for one in move.due), None)
         if gate and (gate.undoes or move.whole):
             rule = gate.rule
@@ -367,6 +371,20 @@ class _Decider:
             return None
         new = verdict.new_nodes(seen, record, poll.memory)
         return rescue(seen.facts.observation, seen.services, each, new)
+
+    def _end_hung(self, move: Move) -> Step | None:
+        """A rollback may make a task current again that was removed because it hangs. ECS then
+        starts no other, and this one never joins."""
+        last = self.poll.steps[-1] if self.poll.steps else None
+        if not (last and last.kind is StepKind.ADMIT and self.now - last.at >= _JOINS_SECONDS):
+            return None
+        node = self.seen.facts.observation.node(last.address)
+        if not node or node.report or node.role is RaftRole.VOTER:
+            return None
+        waits = move.step is None or move.step.kind is StepKind.ADMIT
+        if not (waits and node.task in (self.poll.memory.inherited or ())):
+            return None
+        return Step(StepKind.END, node.address, node.raft_id, node.task, "It does not join.")
 
     def _keeping_rescued(self, each: Sequence[ServiceTasks]) -> tuple[ServiceTasks, ...]:
         """A broken node may still answer as a voter. Locked again at once, it would never stop."""

@@ -76,6 +76,11 @@ BAD_DAYS = {
         5,
         "hang@188#3 bad:voter@0+180",
     ),
+    "a rollback takes back the task that hangs": (
+        "joining,outside",
+        3,
+        "late@720 hang@0#1 nospace@1110.7+295.8",
+    ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 

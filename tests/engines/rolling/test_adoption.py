@@ -96,9 +96,50 @@ def second(**changed):
     return lambda a: a.services["db-2"].update(changed)
 
 
-def own_group(account):
-    account.groups["sg-" + "c" * 8] = []
-    account.network_of("db-2")["securityGroups"] = ["sg-" + "c" * 8]
+def test_the_functions_must_be_admitted_to_a_nodes_own_group(file):
+    account, group, other = RollingAccount(*NODES), "sg-" + "c" * 8, file.with_name("other.toml")
+    account.init(file, "main/db-1,db-2,db-3")
+    account.groups[group] = []
+    account.network_of("db-2")["securityGroups"] = [group]
+    found = failed(account.doctor(file))
+    assert f"2380 not into {group}" in found.pop("network/tasks ↔ tasks (db-2)")
+    assert (
+        f'add "{group}" to adopt.other_security_groups' in found["network/functions → tasks (db-2)"]
+    )
+    account.groups[group] = [account.inbound]
+    assert account.init(other, "main/db-1,db-2,db-3") == (0, "")
+    assert (load(other).adopt.other_security_groups, failed(account.doctor(other))) == (
+        (group,),
+        {},
+    )
+
+
+def test_with_the_hosts_network_a_port_needs_no_mapping(file):
+    account = RollingAccount(*NODES)
+    account.init(file, "main/db-1,db-2,db-3")
+    account.definitions["db-2"]["networkMode"] = "host"
+    account.app_of("db-2")["portMappings"] = [{"containerPort": 4180}]
+    assert account.doctor(file)["Raft/server (db-2)"]["seen"].startswith("WARNING")
+
+
+@pytest.mark.parametrize(
+    ("needs", "state"), [("aws:RequestedRegion", "ok"), ("aws:SourceVpc", "skip")]
+)
+def test_a_condition_of_the_organisation_fails_no_check(file, needs, state):
+    def simulate(ActionNames, ContextEntries, **_):
+        allowed = any(one["ContextKeyName"] == needs for one in ContextEntries)
+        result = {
+            "EvalActionName": ActionNames[0],
+            "EvalDecision": "allowed" if allowed else "explicitDeny",
+        }
+        result["OrganizationsDecisionDetail"] = {"AllowedByOrganizations": allowed}
+        return {"EvaluationResults": [result]}
+
+    account = RollingAccount(*NODES)
+    answers = account._answers() | {"simulate_principal_policy": simulate}
+    account._answers = lambda: answers
+    account.init(file, "main/db-1,db-2,db-3")
+    assert account.doctor(file)["roles/execution role may start tasks"]["state"] == state
 
 
 # fmt: off
@@ -114,7 +155,6 @@ SPOILT = {
     "no volume": (lambda a: a.definitions["db-2"].pop("volumes"), "", 0, "deployment/disk (db-2)", "can lose committed writes"),
     "another container": (lambda a: a.app_of("db-2").update(name="db"), "", 0, "service/container (db-2)", "cluster.other_containers"),
     "another server": (lambda a: a.app_of("db-2").update(portMappings=[{"containerPort": 2181}]), "", 0, "Raft/server (db-2)", "maps 2181, and not etcd's 2379"),
-    "a closed group": (own_group, "db-2 is not in it", 0, "network/tasks ↔ tasks (db-2)", "2380 not into sg-cccccccc"),
     "two on Spot": (lambda a: [a.services[one].update(capacityProviderStrategy=SPOT) for one in NODES[1:]], "", 0, "voters/Spot", "db-2, db-3"),
     "scaled to zero": (lambda a: schedule(a, NIGHTLY, MaxCapacity=0), "", 0, "voters/scheduled scaling", "its node needs 1"),
 }

@@ -85,6 +85,18 @@ def test_the_migration_keeps_the_hold_the_identity_and_the_notices(store):
     assert (store().identity.read(), store().notices.read()) == (identity, notice)
 
 
+def test_a_new_stack_takes_nothing_from_the_log_of_an_earlier_guard(store):
+    old = store(command=True)
+    old.save(State(), HELD)
+    old.identity.write(Identity(cluster="c-1"))
+    store.create_table()
+    store().begin()
+    assert (store().load(migrates=True), store().identity.read()) == (State(serial=1), None)
+    store().save(store().load(), RUNNING)
+    store().begin()
+    assert store().load().record == RUNNING.record
+
+
 def test_what_an_old_function_writes_during_the_update_is_taken_in(store):
     old = store(command=True)
     old.save(State(), RUNNING)

@@ -1,0 +1,112 @@
+"""What the commands read of a real guard's template, and what ``install`` makes of it."""
+
+from __future__ import annotations
+
+import json
+from unittest.mock import Mock
+
+import pytest
+
+from quorumshift.adapters.aws.guards import guard_in
+from quorumshift.cli.installed import changed_keys, configuration_of, key_lines
+from quorumshift.config import Environment, load
+from quorumshift.config.settings import evidence_group
+from quorumshift.install.assembly import stacks_of
+from quorumshift.install.bucket import PackageBucket
+from quorumshift.install.stacks import Stacks
+from tests.adapters.aws.api import Api, refusal
+from tests.synthesized import (
+    GUARDS_NINE,
+    GUARDS_ONE,
+    IN_A_COMPANY,
+    NAMED_AFTER_A_SERVICE,
+    READY_BY_HTTP,
+    ROLLING,
+    synthesized,
+)
+
+NAMES = "LogGroupName TableName FunctionName StateMachineName QueueName TopicName AlarmName Name"
+
+
+def stack(keys, kept_log=""):
+    (found,) = stacks_of(synthesized(ROLLING, keys), kept_log)
+    return found
+
+
+def properties(keys, kind=""):
+    resources = stack(keys).template["Resources"].values()
+    return [one.get("Properties", {}) for one in resources if one["Type"].endswith(kind)]
+
+
+@pytest.mark.parametrize("keys", [{}, GUARDS_ONE, GUARDS_NINE, READY_BY_HTTP, IN_A_COMPANY])
+def test_the_stack_says_what_it_guards_and_keeps_its_configuration(keys):
+    written = load(ROLLING, keys)
+    guard = guard_in(stack(keys).template, written.names.root)
+    assert (guard.cluster, guard.services) == (written.names.cluster, written.ecs_services)
+    assert (guard.store, guard.in_own_app) == (written.names.store, False)
+    assert configuration_of(guard) == written
+
+
+def test_a_change_is_shown_key_by_key():
+    new = {"deployment.approve": ["before-handover"], "environment.tags": {"team": "Zoë"}}
+    assert sorted(key_lines(changed_keys(load(ROLLING), load(ROLLING, new)))) == [
+        '  deployment.approve: [] → ["before-handover"]',
+        '  environment.tags.team: not set → "Zoë"',
+    ]
+
+
+def test_in_an_earlier_release_the_ids_tell_the_teams_own_app():
+    text = json.dumps(stack({}).template).replace("quorumshift:", "unknown:")
+    nested = text.replace("fromkeeperdeployment", "fromOrderskeeperdeployment")
+    found = [guard_in(json.loads(one), "keeper") for one in (text, nested)]
+    assert [(one.stored, one.in_own_app) for one in found] == [("", False), ("", True)]
+
+
+def test_two_guards_of_services_with_the_same_names_share_no_name_and_no_metric():
+    def names(keys):
+        each = properties(keys)
+        own = (one for one in each if one.get("Namespace") == "quorumshift")
+        named = {one[key] for one in each for key in NAMES.split() if isinstance(one.get(key), str)}
+        return named | {json.dumps(one["Dimensions"]) for one in own}
+
+    earlier = names(NAMED_AFTER_A_SERVICE)
+    assert {"quorumshift-zk-1-guard", '[{"Name": "Service", "Value": "zk-1"}]'} <= earlier
+    assert earlier & names(IN_A_COMPANY) == set()
+
+
+def test_the_functions_are_admitted_to_the_group_of_each_node():
+    rules = properties(IN_A_COMPANY, "SecurityGroupIngress")
+    opened = sorted(one["GroupId"] for one in rules if one["FromPort"] == 2379)
+    assert opened == [f"sg-0123456789abcdef{number}" for number in (0, 2, 3)]
+
+
+def test_a_log_that_an_earlier_guard_has_left_is_used_and_not_created():
+    whole, without = (stack({}, one).template for one in ("", evidence_group("keeper")))
+    (gone,) = whole["Resources"].keys() - without["Resources"].keys()
+    assert (gone.startswith("Evidence"), gone in json.dumps(without)) == (True, False)
+
+
+def test_a_companys_tags_role_and_key_reach_aws():
+    environment = load(ROLLING, IN_A_COMPANY).environment
+    s3 = Api("s3", list_objects_v2=refusal("NoSuchBucket"), create_bucket={}, put_object={})
+    s3.answers["put_bucket_tagging"] = {}
+    ended = {"EventId": "1", "StackId": "id", "StackName": "a", "Timestamp": "2027-01-01"}
+    ended |= {"LogicalResourceId": "a", "PhysicalResourceId": "id"}
+    cloudformation = Api(
+        "cloudformation",
+        describe_stacks=refusal("ValidationError"),
+        create_stack={"StackId": "id"},
+        describe_stack_events={"StackEvents": [{**ended, "ResourceStatus": "CREATE_COMPLETE"}]},
+        update_termination_protection={},
+    )
+    account = Mock(client=lambda _: s3, region="us-east-1", id="123456789012")
+    bucket = PackageBucket(account, "staging", environment)
+    stacks = Stacks(cloudformation, bucket, Mock(), print, environment.cloudformation_role)
+    with stacks.prepared(stack(IN_A_COMPANY), None) as prepared:
+        stacks.apply(prepared)
+    (created,), tag = cloudformation.asked("create_stack"), {"Key": "team", "Value": "data"}
+    assert (created["RoleARN"], tag in created["Tags"]) == (environment.cloudformation_role, True)
+    assert [one["Tagging"]["TagSet"] for one in s3.asked("put_bucket_tagging")] == [[tag]]
+    assert {one["SSEKMSKeyId"] for one in s3.asked("put_object")} == {environment.upload_key}
+    PackageBucket(account, "plain", Environment()).put({"key": b""})
+    assert s3.asked("put_object")[-1]["ServerSideEncryption"] == "AES256"
