@@ -58,8 +58,12 @@ class Configuration:
         """What follows from the engine."""
         return choices.engine_keys(self.deployment.engine).layout(self)
 
-    # Release 0.2.0 offered these four on the configuration itself.
-    shifts_traffic = property(attrgetter("layout.has_load_balancer"))
+    @property
+    def shifts_traffic(self) -> bool:
+        """The name that 0.2.0 had for ``layout.has_load_balancer``."""
+        return self.layout.has_load_balancer
+
+    # The same for these.
     brings_hooks = property(attrgetter("layout.brings_hooks"))
     brought_alarms = property(attrgetter("layout.brought_alarms"))
     watched_alarms = property(attrgetter("layout.watched_alarms"))

@@ -78,6 +78,7 @@ BLOCKS = {
     if one.language == "console"
 }
 INSTALLS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "install"]
+LIST = BLOCKS.pop(("docs/rolling.md", "Several guards, and no file", "list"))
 """They need a stage: tests/rehearsal/test_rolling_commands.py."""
 
 

@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.releases import VERSION
 from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
 from tests.pages.blocks import is_excerpt, shown
-from tests.pages.test_output import INSTALLS
+from tests.pages.test_output import INSTALLS, LIST
 from tests.rehearsal.action_runner import Runner
 from tests.rehearsal.stage import SharedStage, Stage, Step, cases
 
@@ -186,7 +186,8 @@ def no_file_is_needed_on_call(stage: Stage) -> None:
     assert (guard["guard"], guard["services"]) == (name, [*configuration.ecs_services])
     assert (guard["quorum"], guard["healthy"], guard["phase"]) == (True, 3, "idle")
     assert (guard["release"], found["unguarded"]) == (VERSION, [])
-    assert re.search(rf"{name} +\S+ +yes +3 of 3 +idle", stage.run(0, "list")[0])
+    printed = stage.run(0, "list")[0]
+    assert is_excerpt(shown(LIST)[0][1], printed), printed
     by_name = stage.json(0, "status", "--guard", name)["nodes"]
     assert [one["task"] for one in by_name] == [one["task"] for one in voters]
     assert stage.run(0, "status")[1] == "", "the file is what is installed"

@@ -85,8 +85,8 @@ class GuardViews(Views):
             return next_step(as_the_guard_sees(self.service, cluster, each)[0], limits)
 
         advice = next_step(known, limits)
-        if advice and advice != again():  # a reply was lost, or there was an election
-            advice = again()
+        if advice and advice != (second := again()):  # a reply was lost, or there was an election
+            advice = advice if again() == advice else second
         gaps = [*gaps_of_growth(known), *(with_advice(gap, advice) for gap in gaps)]
         found = super().health(seen, gaps)
         if not advice and (record := on_hold(known)):
