@@ -20,6 +20,7 @@ from quorumshift.doctor import (
     roles,
     service,
     traffic,
+    vpc,
 )
 from quorumshift.doctor.checks import (
     Check,
@@ -35,7 +36,7 @@ from quorumshift.doctor.queries import Aws, Facts, Query, read_identity
 
 T = TypeVar("T")
 
-SUBJECTS = (account, network, service, deployment, roles, images, notifications, raft)
+SUBJECTS = (account, vpc, network, service, deployment, roles, images, notifications, raft)
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),
     *("images", "build", "secrets", "database", "notifications", "Raft", "schedule", "limits"),

@@ -16,7 +16,6 @@ from quorumshift.doctor.deployment import DeploymentSetup, Function
 from quorumshift.doctor.diagnose import all_queries
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import Repository
-from quorumshift.doctor.network import SecurityGroup, SecurityGroupRule, Subnet
 from quorumshift.doctor.notifications import Canary, Topic
 from quorumshift.doctor.queries import Identity
 from quorumshift.doctor.roles import Role
@@ -29,6 +28,7 @@ from quorumshift.doctor.service import (
     TaskSet,
 )
 from quorumshift.doctor.traffic import Balancer, Listener, TargetGroup
+from quorumshift.doctor.vpc import SecurityGroup, SecurityGroupRule, Subnet
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import ClusterState

@@ -9,8 +9,8 @@ from typing import Any
 from quorumshift.doctor.checks import Fact
 from quorumshift.doctor.deployment import Function
 from quorumshift.doctor.images import Repository
-from quorumshift.doctor.network import SecurityGroupRule, Subnet
 from quorumshift.doctor.notifications import Topic
+from quorumshift.doctor.vpc import SecurityGroupRule, Subnet
 from quorumshift.domain.cluster.state import ClusterState
 from tests.doctor.accounts import (
     BALANCER,

@@ -20,7 +20,7 @@ from quorumshift.doctor.deployment import DeploymentSetup, Function
 from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import Repository
-from quorumshift.doctor.network import Endpoint
+from quorumshift.doctor.vpc import Endpoint
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from tests.adapters.aws.api import Api

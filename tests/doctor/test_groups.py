@@ -12,7 +12,6 @@ from quorumshift.config import load
 from quorumshift.doctor.checks import NOT_YET, CheckState, Fact, PendingStacks
 from quorumshift.doctor.diagnose import diagnose, diagnose_group
 from quorumshift.doctor.network import (
-    SecurityGroupRule,
     Side,
     allows,
     closed,
@@ -23,6 +22,7 @@ from quorumshift.doctor.notifications import Canary, Topic
 from quorumshift.doctor.roles import Role, hook_callers
 from quorumshift.doctor.service import Placement
 from quorumshift.doctor.traffic import listener_on
+from quorumshift.doctor.vpc import SecurityGroupRule
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.engines.ecs.doctor import required_hooks

@@ -31,7 +31,6 @@ from quorumshift.doctor.deployment import get_function, read_setup
 from quorumshift.doctor.diagnose import all_queries, diagnose, gather
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import read_first_image, read_live_image, read_repository
-from quorumshift.doctor.network import read_endpoints, read_security_groups, read_subnets, read_vpc
 from quorumshift.doctor.notifications import read_topic
 from quorumshift.doctor.queries import Aws, Identity, look_up, query
 from quorumshift.doctor.raft import read_failure, read_observation, read_snapshots
@@ -45,6 +44,7 @@ from quorumshift.doctor.roles import (
 )
 from quorumshift.doctor.service import Definition, Placement, read_definition, read_service
 from quorumshift.doctor.traffic import read_listeners, read_targets
+from quorumshift.doctor.vpc import read_endpoints, read_security_groups, read_subnets, read_vpc
 from quorumshift.domain.cluster.state import ClusterState as ClusterLook
 from quorumshift.domain.errors import ObservationFailed, Transient
 from tests.adapters.aws.api import Api, refusal
