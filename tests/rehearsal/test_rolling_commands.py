@@ -172,8 +172,8 @@ def the_operator_overrules(stage: Stage) -> None:
 
 
 BY_NAME = (
-    *("doctor", "uninstall --yes", "deploy --yes --image v1", "status", "watch", "wait", "report"),
-    *("approve", "reject", "verify", "stop", "pause", "unlock --all --yes", "resume"),
+    *("doctor", "uninstall --yes", "deploy --yes --image v1", "status", "watch", "wait -- true"),
+    *("report", "approve", "reject", "verify", "stop", "pause", "unlock --all --yes", "resume"),
     *("rollback --yes", "replace node --yes", "recover", "history", "plan"),
 )
 
@@ -191,8 +191,8 @@ def no_file_is_needed_on_call(stage: Stage) -> None:
     by_name = stage.json(0, "status", "--guard", name)["nodes"]
     assert [one["task"] for one in by_name] == [one["task"] for one in voters]
     assert stage.run(0, "status")[1] == "", "the file is what is installed"
-    for line in BY_NAME:
-        assert "there is no guard 'nobody'" in stage.run(2, *line.split(), "--guard", "nobody")[1]
+    for verb, *rest in map(str.split, BY_NAME):
+        assert "there is no guard 'nobody'" in stage.run(2, verb, "--guard", "nobody", *rest)[1]
 
 
 def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
