@@ -579,6 +579,7 @@ def test_a_simulation_names_what_is_denied_on_what() -> None:
         return {"EvaluationResults": [result]}
 
     iam = answering(iam=Api("iam", simulate_principal_policy=evaluate))
+    iam.region = "us-east-1"
     role = "arn:aws:iam::123456789012:role/{}"
     asked = Permission("iam:PassRole", (role.format("t"), role.format("e")))
     found = simulate(iam, role.format("codedeploy"), [asked])
