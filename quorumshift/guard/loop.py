@@ -23,7 +23,7 @@ from quorumshift.domain.recovery.periodic import RENEW_BELOW
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import one_line
-from quorumshift.guard.decisions.advice import next_step, outage_of, starting
+from quorumshift.guard.decisions.advice import may_end_soon, next_step, outage_of
 from quorumshift.guard.decisions.cache import Cache
 from quorumshift.guard.decisions.copies import Compared
 from quorumshift.guard.decisions.decision import Decision, decide, place_of
@@ -443,8 +443,8 @@ class Guard:
         released = (one.at for one in poll.steps if one.kind is StepKind.RELEASE)
         if since is None or seen.at - max((since, *released)) < OUTAGE_SECONDS:
             return poll
-        may_end_soon = not poll.memory.left and (not found or starting(seen))
-        if not (advice := next_step(seen, self.limits)) or may_end_soon or seen.unlock:
+        waits = not poll.memory.left and (not found or may_end_soon(seen))
+        if not (advice := next_step(seen, self.limits)) or waits or seen.unlock:
             return poll
         down = found.text(seen.services) if found else "No quorum answers."
         text = f"{down} The rules release no node now. Next: {advice}."

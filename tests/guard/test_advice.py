@@ -53,7 +53,6 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (OLD, None, TWO, "`quorumshift doctor`"),
         (OLD, None, {**SAID, "n1": STARTS, "n2": STARTS}, "s2. If they are broken, deploy a fix"),
         ("new1 | new1 | new1", three(), SAID, "s2. If they are broken, deploy a fix"),
-        ("new1 | new1 | new1", three(), {**SAID, "n1": STARTS}, "read the logs of s1 and s2"),
         ("good0 | > good0 | > good0", None, {}, "why s1 and s2 cannot start"),
         (OLD, None, {"state": UNLOCK}, "`quorumshift resume`"),
         (OLD, None, {"state": UNLOCK, **TWO}, "`quorumshift resume`"),
@@ -86,6 +85,21 @@ def test_a_deployment_may_begin_in_an_outage_unless_it_could_stop_nodes_that_ser
 ):
     seen = observation(OLD, None, desired=1, **keys)
     assert takes_a_fix(replace(seen, state=replace(seen.state, **state)), STATIC) is takes
+
+
+@pytest.mark.parametrize(
+    ("began", "unlock", "fix"),
+    [
+        (761, None, False),
+        (760, None, True),
+        (0, Unlock(0, 761, {}), False),
+        (0, Unlock(0, 760, {}), True),
+    ],
+)
+def test_new_tasks_get_four_minutes_before_a_fix_is_advised(began, unlock, fix):
+    known, keys = three(began=began), {**SAID, "n1": STARTS}
+    found = advice("new1 | new1 | new1", known, state={"unlock": unlock}, **keys)
+    assert (found.startswith("read the logs of s1 and s2"), "deploy a fix" in found) == (True, fix)
 
 
 def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():

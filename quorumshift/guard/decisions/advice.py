@@ -23,6 +23,8 @@ from quorumshift.guard.decisions.record import Record, Status
 from quorumshift.guard.decisions.services import ServiceTasks
 
 _BLIND = "check with `quorumshift doctor` that the functions reach the nodes"
+_STARTS_SECONDS = 240.0
+"""If a new task has not answered by then, the operator should look whether it ever will."""
 
 
 def next_step(seen: Observation, limits: Limits) -> str:
@@ -55,7 +57,7 @@ def before_all(seen: Observation, limits: Limits) -> str:
         return (
             _without_command(found, seen) if found and found.of_old_nodes and on_hold(seen) else ""
         )
-    if (coming := starting(seen)) and known_broken(cluster, seen.services) and not found.gone:
+    if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:
         return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
     return (
         f"if the deployment that waits is the fix, run `quorumshift unlock "
@@ -139,14 +141,23 @@ def _without_command(found: Outage, seen: Observation) -> str:
     if found.gone:
         return f"stop no task, and read in ECS's events why {and_list(found.gone)} cannot start"
     logs = f"read the logs of {and_list(found.mute)}"
-    if _judged(seen) and starting(seen):
+    if may_end_soon(seen):
         return logs
     first = logs if found.leaderless else f"{_BLIND}, and {logs}"
     return f"{first}. If they are broken, deploy a fix in your usual way"
 
 
-def starting(seen: Observation) -> list[str]:
-    """Return the services whose new task has never answered."""
+def may_end_soon(seen: Observation) -> bool:
+    """Whether an outage may be over once the tasks of a new version have started."""
+    record, unlock = seen.record, seen.state.unlock
+    if not (record and _judged(seen) and _coming(seen)):
+        return False
+    since = max(record.began, unlock.until if unlock else 0)
+    return seen.at - since < _STARTS_SECONDS
+
+
+def _coming(seen: Observation) -> list[str]:
+    """The services whose new task has never answered."""
     cluster = seen.facts.observation
     mute = {n.task for n in cluster.nodes if not (n.report or is_ours(n, cluster.at))}
     return [one.name for one in seen.tasks if one.current & mute]

@@ -81,6 +81,11 @@ BAD_DAYS = {
         3,
         "late@720 hang@0#1 nospace@1110.7+295.8",
     ),
+    "the fix never answers, and all nodes have it": (
+        "static,outside,tagged",
+        3,
+        "late@720 cut@0#3 bad:joins@0 second@1077.2#5",
+    ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 
