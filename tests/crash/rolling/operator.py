@@ -84,7 +84,8 @@ class Operator:
         self.last, command = status["next"], status["nextCommand"]
         state, told = self._told
         is_same = state == self._state() and not (world.is_flaky or self._was_out(self._told_at))
-        if _changes(told) and is_same and command != told:
+        may_end_hold = status["hold"] and status["execution"]  # somebody's request is under way
+        if _changes(told) and is_same and not may_end_hold and command != told:
             world.watcher.say("views", f"the message says `{told}`, and status: {self.last}")
         if _changes(command):
             line = command.removeprefix("quorumshift ")
