@@ -43,6 +43,8 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (OLD, None, {"n1": DOWN, **DECLARED}, "`quorumshift replace s1`"),
         (OLD, None, SAID, "`quorumshift replace s1`"),
         ("good0 | good0 | new1 > good2", turned(), {"n1": DOWN}, "`quorumshift replace s1`"),
+        ("good0 | good0 | new1 > good2", turned(), STALLED, "deploy a fix"),
+        ("good0 | new1 > good2 | new1 > good2", turned(), STALLED, "`quorumshift unlock s1 s2`"),
         (OLD, None, {"n1": ALONE}, "`quorumshift replace s1`"),
         (OLD, None, {"n1": ALONE, **DECLARED}, ""),
         (OLD, None, STALLED, "deploy a fix"),

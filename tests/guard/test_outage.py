@@ -44,7 +44,9 @@ def test_an_outage_is_when_no_majority_answers():
     assert found(n1=DOWN) is found(n1=DOWN, n2=says(complaint="lags")) is None
     assert found(**TWO) == Outage(("s1", "s2"), (), ("s1",), leaderless=False)
     assert found(**SAID).leaderless
-    assert found("good0 | > good0 | > good0") == Outage((), ("s1", "s2"), (), leaderless=True)
+    assert found("good0 | > good0 | > good0") == Outage(
+        (), ("s1", "s2"), (), leaderless=True, of_current_nodes=True
+    )
     assert not found("good0 | good0 | > good0", n1=DOWN).leaderless
     assert found(**TWO, cluster={"unsupported": ("It is odd.",)}) is None
     assert outage(observation("good0:failed").facts.observation, []) is None
@@ -62,7 +64,7 @@ def test_or_two_declared_nodes_are_not_ready():
     assert found(five, **TWO) is found(five, n1=DOWN, **DECLARED) is None
     assert found(**STALLED, **DECLARED) is None
     down = found(five, n1=DOWN, n2=says(complaint="starts", leader=None), **DECLARED)
-    assert down == Outage(("s1", "s2"), (), (), leaderless=False)
+    assert down == Outage(("s1", "s2"), (), (), leaderless=False, of_current_nodes=True)
     assert not found("good0 | > good0 | > good0", **DECLARED).leaderless
 
 

@@ -57,12 +57,23 @@ def before_all(seen: Observation, limits: Limits) -> str:
         return (
             _without_command(found, seen) if found and found.of_old_nodes and on_hold(seen) else ""
         )
+    if _outlasts_rollback(found, seen):
+        return _without_command(found, seen)
     if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:
         return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
     return (
         f"if the deployment that waits is the fix, run `quorumshift unlock "
         f"{' '.join(found.waiting)}`; it shows what may be lost, and asks"
     )
+
+
+def _outlasts_rollback(found: Outage, seen: Observation) -> bool:
+    """Whether ``unlock`` would gain nothing: the guard releases the nodes that wait for a rollback
+    by itself, and too many others stay as they are."""
+    broken = {node.task for node in known_broken(seen.facts.observation, seen.services)}
+    rescued = all(one.tasks & broken for one in seen.tasks if one.name in found.waiting)
+    rolls_back = seen.record and seen.record.status is Status.ROLLING_BACK
+    return bool(rolls_back and rescued and found.of_current_nodes)
 
 
 def on_hold(seen: Observation) -> Record | None:

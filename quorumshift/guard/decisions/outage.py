@@ -35,6 +35,8 @@ class Outage:
     """The quorum is known to be lost: the nodes say so, or too few tasks are left."""
     of_old_nodes: bool = False
     """The outdated nodes that fail are too many by themselves."""
+    of_current_nodes: bool = False
+    """Those that no deployment is going to replace are too many by themselves."""
 
     def text(self, services: Services = ()) -> str:
         """What is down, as sentences. ``services``: for the last thing that ECS has said."""
@@ -63,6 +65,7 @@ def outage(seen: ClusterObservation, services: Sequence[ServiceTasks]) -> Outage
         waiting=tuple(one.name for one in down if one.may_retire and one.outdated - one.unlocked),
         leaderless=says_so or (too_few and not seen.declared),
         of_old_nodes=of_old_nodes,
+        of_current_nodes=sum(not one.outdated for one in down) > tolerated,
     )
 
 

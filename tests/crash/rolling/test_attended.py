@@ -86,6 +86,11 @@ BAD_DAYS = {
         3,
         "late@720 cut@0#3 bad:joins@0 second@1077.2#5",
     ),
+    "an alarm rolls the fix back, and the nodes stay cut off": (
+        "static,outside",
+        3,
+        "late@60 cut@0#3 bad:alarm@0",
+    ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 
