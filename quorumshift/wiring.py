@@ -221,7 +221,7 @@ class Wiring:
     def alerter(self) -> Alerter:
         from quorumshift.usecases.periodic import Alerter
 
-        return Alerter(self.settings.service, self.notifier, self.sent)
+        return Alerter(self.messages.service, self.notifier, self.sent)
 
     def sequence(self, machine: str) -> ExecutionSequence:
         """``machine``: ``deploy`` or ``handover``."""
@@ -246,7 +246,7 @@ class Wiring:
         settings, clock = self.settings, self.clock
         region, account = self.locate("deploy").split(":")[3:5]
         return Maintainer(
-            name=settings.service,
+            name=self.messages.service,
             home=Home(region, account, settings.cluster, settings.ecs_services),
             tasks=EcsPlacements(self.client("ecs"), settings.cluster, settings.ecs_services),
             notices=self.storage.journal(Retirement, NOTICES, most=MOST_NOTICES),
@@ -441,7 +441,7 @@ class Wiring:
         from quorumshift.usecases.bootstrap import Bootstrapper
 
         return Bootstrapper(
-            service=settings.service,
+            service=self.messages.service,
             observer=self.observer,
             store=BootstrapTable(self.client("dynamodb"), bootstrap_table(settings.store)),
             tasks=BootstrapPort(settings.bootstrap_port),
@@ -530,7 +530,7 @@ class Wiring:
 
     @cached_property
     def messages(self) -> Messages:
-        return self.engine.messages(self.settings.service)
+        return self.engine.messages(self.settings)
 
     @cached_property
     def approver(self) -> Approver:

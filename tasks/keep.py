@@ -38,7 +38,7 @@ def run_and_report(reconcile: Callable[[], PeriodicResult], context: object) -> 
         raise
     _count(len(found.gaps))
     if found.messages:
-        notification = kept(w.settings.service, found.messages)
+        notification = kept(w.messages.service, found.messages)
         w.notifier.publish(notification.subject, notification.message)
     print(page("\n".join((*found.actions, *found.failed))))
     return dict(to_json(found))

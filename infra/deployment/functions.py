@@ -27,6 +27,7 @@ from infra.permissions.grants import (
     allow,
     joined,
     not_by_its_code,
+    to_decrypt,
 )
 from infra.permissions.roles import accept, exact_role
 from infra.resources import NetworkResources, TrafficResources
@@ -232,6 +233,8 @@ class Functions(Construct):
         if in_vpc:
             functions = [arns.function(spec.name) for spec in users]
             statements.append(not_by_its_code(NETWORK_INTERFACES, *functions))
+            if secrets := self._configuration.secrets_of_functions:
+                statements.append(to_decrypt(*map(arns.secret, secrets)))
         statements += [one for spec in users for one in self._own_statements(spec)]
         return joined(statements) if users[0].role else statements
 
@@ -240,7 +243,7 @@ class Functions(Construct):
         arns, configuration, statements = self._arns, self._configuration, []
         if spec.name == SLACK:
             webhook = arns.secret(configuration.notifications.slack_secret)
-            statements += [allow(action, webhook) for action in READ_SECRET]
+            statements += [*(allow(action, webhook) for action in READ_SECRET), to_decrypt(webhook)]
         if spec.name in _KEEPS_FAILED_EVENTS:
             statements.append(allow("sqs:SendMessage", arns.undelivered()))
         if spec.name == KEEP:  # it also reads the executions that follow deployments

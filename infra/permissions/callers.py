@@ -109,11 +109,12 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet DeleteStack "
         "UpdateTerminationProtection GetTemplate s3:CreateBucket PutBucketTagging ListBucket "
         "PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups",
-        ("doctor",),
+        ("doctor", "unlock"),
         "The bucket is `<name>-guard-<account>-<region>`. CloudFormation creates roles, functions "
         "and the other resources with your credentials, so this is for an administrator. With "
         "`environment.cloudformation_role`, `iam:PassRole` for that role is enough.",
     ),
+    ("policy",): Needs("cloudformation:GetTemplate", note="Only with `--guard`."),
     ("probe",): Needs(
         "iam:CreateRole PutRolePolicy PassRole ListRolePolicies DeleteRolePolicy DeleteRole "
         "lambda:CreateFunction UpdateFunctionConfiguration DeleteFunction "
@@ -159,5 +160,5 @@ ROLLING = Needs(
 )
 """Takes the place of CodeDeploy's and the load balancer's actions for rolling deployments."""
 
-WITHOUT_AWS = ("raft", "synth", "package", "schema", "complete", "rehearse")
+WITHOUT_AWS = ("raft", "synth", "package", "schema", "complete", "manual", "rehearse")
 """Commands that need no account."""

@@ -355,6 +355,20 @@ def _conditions(arns: Arns) -> dict[str, dict[str, Any]]:
     }
 
 
+def to_decrypt(*secrets: str) -> dict[str, Any]:
+    """A statement for reading these secrets (ARNs) if they are under a key of the team's own. The
+    configuration does not name the key, and only Secrets Manager can use the grant (AWS Secrets
+    Manager User Guide, "Permissions for the KMS key")."""
+    return allow("kms:Decrypt", "*") | {
+        "Condition": {
+            "StringLike": {
+                "kms:ViaService": "secretsmanager.*.amazonaws.com*",
+                "kms:EncryptionContext:SecretARN": _one_or_all(secrets),
+            }
+        }
+    }
+
+
 def allow(action: str, *resources: str) -> dict[str, Any]:
     """A statement that allows one action."""
     return {"Effect": "Allow", "Action": action, "Resource": _one_or_all(resources)}

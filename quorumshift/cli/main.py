@@ -16,38 +16,58 @@ from quorumshift.cli.output import put_out
 from quorumshift.domain.text import one_line
 
 REHEARSE = "rehearse"
-COMMANDS = {
-    "init": "write a first quorumshift.toml, for a new service or one that runs",
-    "doctor": "check everything that a deployment needs, and say how to fix it",
-    "install": "put the guard of rolling deployments into your account, or upgrade it",
-    "deploy": "deploy an image, a commit or a task definition, and follow it",
-    "list": "show the guards of a region, and the clusters that have none",
-    "status": "show what serves, the running deployment, and the cluster",
-    "watch": "follow a deployment to its end",
-    "wait": "run your own deployment, and end with the guard's verdict",
-    "report": "write what happened in a deployment as one HTML page",
-    "approve": "approve a waiting deployment",
-    "reject": "roll back a deployment that waits for an approval",
-    "verify": "run the Raft check of every deployment now",
-    "stop": "stop a deployment and roll it back, at any stage",
-    "pause": "stop a rolling deployment before its next node",
-    "unlock": "overrule the guard, and let ECS stop some nodes",
-    "resume": "go on after a hold, a pause or an unlock",
-    "rollback": "deploy the previous revision, or another one, again",
-    "replace": "replace one node, without a deployment",
-    "recover": "plan the recovery of a lost quorum, ask twice, and carry it out",
-    "history": "list the last deployments and how each ended",
-    "plan": "show each step of a handover, and what losing a node would do",
-    "uninstall": "remove the guard, and release its locks",
-    "probe": "test ECS's undocumented behaviour in your account",
-    "raft": "test whether a Raft of your own can be handed over",
-    "synth": "write the CloudFormation templates",
-    "package": "write the packages for Lambda",
-    "schema": "print the JSON Schema of what a command prints as JSON",
-    "complete": "have your shell complete commands and options",
-    REHEARSE: "run a whole deployment on this machine, under load",
+JOBS = {
+    "set up": {
+        "init": "write a first quorumshift.toml, for a running or a new cluster",
+        "doctor": "check what a deployment needs, and say how to fix it",
+        "install": "put the guard of rolling deployments into your account",
+        "uninstall": "release the guard's locks, and remove it",
+        "policy": "print the IAM policy for installing, or for being on call",
+    },
+    "look": {
+        "list": "show the guards of a region, and the clusters that have none",
+        "status": "show the quorum, the nodes, and what to do next",
+        "watch": "follow a deployment to its end",
+        "plan": "show a deployment's steps, and what losing a node would do",
+        "verify": "check now whether the cluster is healthy enough to deploy",
+        "history": "list the last deployments and how each ended",
+        "report": "write what happened in a deployment as one HTML page",
+        "manual": "print a page of the manual, such as the runbook",
+    },
+    "deploy": {
+        "deploy": "deploy an image, a commit or a task definition, and follow it",
+        "wait": "run your own deployment, and end with the guard's verdict",
+        "approve": "let a deployment go on that waits for an approval",
+        "reject": "end a deployment that waits for an approval",
+        "pause": "stop a rolling deployment before its next node",
+        "resume": "go on after a hold, a pause or an unlock",
+    },
+    "undo and repair": {
+        "stop": "stop a deployment and roll it back",
+        "rollback": "deploy the version before, or another one, again",
+        "replace": "give one node a new task",
+        "unlock": "overrule the guard, and let ECS stop some nodes",
+        "recover": "plan the recovery of a lost quorum, ask, and carry it out",
+    },
+    "try and build": {
+        REHEARSE: "run a whole deployment on this machine, under load",
+        "raft": "test whether a server of your own can be deployed safely",
+        "probe": "test ECS's undocumented behaviour in your account",
+        "synth": "write the CloudFormation templates, or a Terraform module",
+        "package": "write the packages for Lambda",
+        "schema": "print the JSON Schema of what a command prints as JSON",
+        "complete": "have your shell complete commands and options",
+    },
 }
-"""The summary of each command, in the order in which an operator needs them."""
+"""Each job, with the summary of each of its commands."""
+COMMANDS = {name: does for commands in JOBS.values() for name, does in commands.items()}
+_INTRODUCTION = """\
+Deployments on Amazon ECS that keep a consensus cluster's quorum.
+
+To guard the services node-1 to node-3 of the ECS cluster main:
+    quorumshift init --from-service main/node-1,node-2,node-3
+    quorumshift install
+    quorumshift status"""
 _SHARED_MODULES = {
     "approval": ("approve", "reject"),
     "build": ("synth", "package"),
@@ -72,7 +92,14 @@ _ELSEWHERE = {
 """A command of other tools (Argo Rollouts, ecspresso, Terraform) → our equivalent."""
 _WEAKENING = frozenset(
     {
-        *("--confirm", "--ignore-alarms", "--no-approval", "--no-irreversible", "--no-snapshot"),
+        *(
+            "--confirm",
+            "--force",
+            "--ignore-alarms",
+            "--no-approval",
+            "--no-irreversible",
+            "--no-snapshot",
+        ),
         *("--now", "--override-freeze", "--replace", "--skip", "--skip-check", "--yes"),
     }
 )
@@ -87,23 +114,28 @@ class Parser(argparse.ArgumentParser):
         self.exit(ExitCode.USAGE, one_line(f"{self.prog}: {message}") + "\n")
 
 
-class _CommandList(argparse.HelpFormatter):
-    """argparse forgets the indentation of the commands when it sizes their column."""
+class _TopParser(Parser):
+    """Lists the commands by job, which argparse cannot do."""
 
     def format_help(self) -> str:
-        self._action_max_length = max(self._action_max_length, 4 + max(map(len, COMMANDS)))
-        return super().format_help()
+        jobs = (
+            "\n".join((f"{job}:", *(f"    {name:<11}{does}" for name, does in commands.items())))
+            for job, commands in JOBS.items()
+        )
+        return "\n\n".join(
+            (f"{self.format_usage()}\n{self.description}", *jobs, f"{self.epilog}\n")
+        )
 
 
 def parser(only: str | None = None) -> argparse.ArgumentParser:
     """Build the parser. With ``only``, just that command is imported and gets its options."""
-    top = Parser(
+    top = _TopParser(
         prog="quorumshift",
         usage="%(prog)s COMMAND [options]",
-        description="Deployments on Amazon ECS for services whose tasks form a Raft cluster.",
-        epilog="`quorumshift COMMAND --help` lists the options and exit codes of a command.",
+        description=_INTRODUCTION,
+        epilog="`quorumshift COMMAND --help` lists the options and exit codes of a command.\n"
+        "`quorumshift --version` shows the version.",
         allow_abbrev=False,
-        formatter_class=_CommandList,
     )
     top.add_argument("--version", action="store_true", help="show the version and exit")
     commands = top.add_subparsers(

@@ -45,7 +45,7 @@ CODES = (
     "exit codes: 0 deployed; 1 the command broke, or its outcome needs checking; 2 bad usage; "
     "3 rolled back; 4 refused before anything was touched; 130 interrupted."
 )
-_OF_THE_FILE = ("doctor", "install", "probe")
+_OF_THE_FILE = ("doctor", "install", "policy", "probe")
 """The commands that are about what would be installed."""
 
 
@@ -57,13 +57,18 @@ def add_options(command: Any, *, needs_file: bool = False) -> None:
     """Add the options of every command for a deployed service: the configuration or the guard,
     region, profile, output format and ``--debug``. ``needs_file``: it has no ``--guard``."""
     add_output(command)
+    add_which(command, needs_file=needs_file)
+    add_account(command)
+
+
+def add_which(command: Any, *, needs_file: bool = False) -> None:
+    """Add ``--config``, and ``--guard`` unless it ``needs_file``."""
     which = command.add_mutually_exclusive_group()
     add_config(which)
     if not needs_file:
         which.add_argument(
             "--guard", metavar="NAME", help="an installed guard, in place of its configuration"
         )
-    add_account(command)
 
 
 def add_output(command: Any) -> None:

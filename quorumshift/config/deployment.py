@@ -203,8 +203,7 @@ class Notifications:
     alarms: bool = key(False)
     """Whether an alarm sends a message of its own."""
     slack_secret: str = key("", **OPTIONAL_SECRET)
-    """Holds the URL of an incoming webhook. A KMS key of your own must let the function
-    ``<name>-slack`` decrypt."""
+    """Holds the URL of an incoming webhook."""
 
 
 @dataclass(frozen=True, slots=True)

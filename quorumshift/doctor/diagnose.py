@@ -14,6 +14,7 @@ from quorumshift.doctor import (
     account,
     deployment,
     images,
+    keys,
     network,
     notifications,
     raft,
@@ -36,7 +37,7 @@ from quorumshift.doctor.queries import Aws, Facts, Query, read_identity
 
 T = TypeVar("T")
 
-SUBJECTS = (account, vpc, network, service, deployment, roles, images, notifications, raft)
+SUBJECTS = (account, keys, vpc, network, service, deployment, roles, images, notifications, raft)
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),
     *("images", "build", "secrets", "database", "notifications", "Raft", "schedule", "limits"),

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import json
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 
@@ -29,14 +29,18 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.pasting import (
     gateway_endpoints,
     https_from,
+    https_out,
     ingress,
     interface_endpoints,
+    private_dns,
+    routes_to,
     together,
 )
 from quorumshift.doctor.queries import Facts, read_identity
 from quorumshift.doctor.service import Placement, placement_of, read_instances
 from quorumshift.doctor.traffic import read_balancer
 from quorumshift.doctor.vpc import (
+    Endpoint,
     SecurityGroup,
     SecurityGroupRule,
     Subnet,
@@ -66,6 +70,8 @@ _CONNECTIONS = (
 _ANYWHERE = "0.0.0.0/0"
 _TCP = ("-1", "tcp", "6")
 """The protocols of a rule that include TCP; -1 means all."""
+_Wrong = tuple[str, str, Paste]
+"""What was seen, its fix, and that fix to paste."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,27 +252,70 @@ def _route_to_aws(
         checks.fail(name, f"{listed(one.id for one in without)} {seen}", fix, paste)
         return
     # Private DNS sends everybody in the VPC to an endpoint, whatever the routes say.
-    used = [found[one] for one in needed & found.keys() if without or found[one].private_dns]
-    unnamed = listed(one for one in needed if without and not found[one].private_dns)
-    own = side(place, subnets)
-    shut = {
-        min(one.groups)
-        for one in used
-        if one.groups and one.groups <= groups.keys()
-        if not allows([rule for each in one.groups for rule in groups[each].inbound], own, _HTTPS)
-    }
-    wrong = {
-        f"the endpoint for {unnamed} has no private DNS": unnamed
-        and "enable it: `aws ec2 modify-vpc-endpoint --vpc-endpoint-id ID --private-dns-enabled`",
-        f"the endpoints' {listed(shut)} does not admit the {who}": listed(shut)
-        and f"allow TCP {_HTTPS} into {listed(shut)} from {listed(own.cidrs)}",
-    }
-    if seen := "; ".join(text for text, fix in wrong.items() if fix):
-        paste = together(*(https_from(one, {*own.cidrs}) for one in sorted(shut) if not unnamed))
-        checks.fail(name, seen, "; ".join(filter(None, wrong.values())), paste)
+    used = {one: found[one] for one in needed & found.keys() if without or found[one].private_dns}
+    own, rest = side(place, subnets), facts[read_surroundings].value
+    wrong = [
+        *_unrouted(used, without),
+        *_shut(used, own, Side(frozenset(), rest.ranges) if rest else None, groups),
+        *_no_way_out(own, groups, by_routes=bool(needed - used.keys())),
+    ]
+    if wrong:
+        seen, fixes, pastes = zip(*wrong, strict=True)
+        checks.fail(name, "; ".join(seen), "; ".join(fixes), together(*pastes))
+    elif limited := listed(api for api, one in used.items() if one.is_limited):
+        fix = f"check that it allows the calls of the {who} (docs/permissions.md)"
+        checks.warn(name, f"the endpoint for {limited} has a policy", fix)
     else:
         way = "the VPC's endpoints" if without else listed(one.gateway for one in mine)
         checks.ok(name, f"through {way}")
+
+
+def _unrouted(used: Mapping[str, Endpoint], without: Sequence[Subnet]) -> Iterator[_Wrong]:
+    """A gateway endpoint serves only the subnets whose route table has it."""
+    for api, one in sorted(used.items()):
+        if one.tables is not None and (lacking := {s.table for s in without} - one.tables):
+            seen = f"the route table {listed(lacking)} lacks the endpoint for {api}"
+            yield seen, "add it there", routes_to(one.id, lacking)
+
+
+def _shut(
+    used: Mapping[str, Endpoint],
+    own: Side,
+    everybody: Side | None,
+    groups: Mapping[str, SecurityGroup],
+) -> Iterator[_Wrong]:
+    """An endpoint that gets private DNS must first admit ``everybody`` in the VPC."""
+    closed_to: dict[str, set[str]] = {}
+    for one in (one for one in used.values() if one.groups and one.groups <= groups.keys()):
+        rules = [rule for each in one.groups for rule in groups[each].inbound]
+        callers = own if one.private_dns else everybody or own
+        if not allows(rules, callers, _HTTPS):
+            shut = (c for c in callers.cidrs if not allows(rules, Side(frozenset(), (c,)), _HTTPS))
+            closed_to.setdefault(min(one.groups), set()).update(shut)
+    for group, ranges in sorted(closed_to.items()):
+        fix = f"allow TCP {_HTTPS} into {group} from {listed(ranges)}"
+        yield (
+            f"the endpoints' {group} does not admit {listed(ranges)}",
+            fix,
+            https_from(group, ranges),
+        )
+    if unnamed := {api: one.id for api, one in used.items() if not one.private_dns}:
+        fix = "enable it, once the endpoint's group admits the whole VPC"
+        paste = private_dns(unnamed.values()) if everybody else ((), ())
+        yield f"the endpoint for {listed(unnamed)} has no private DNS", fix, paste
+
+
+def _no_way_out(
+    own: Side, groups: Mapping[str, SecurityGroup], *, by_routes: bool
+) -> Iterator[_Wrong]:
+    """``by_routes``: some API has no endpoint, so its addresses may be any."""
+    if not (own.groups and own.groups <= groups.keys()):
+        return
+    rules = [rule for one in own.groups for rule in groups[one].outbound]
+    anywhere = allows(rules, Side(frozenset(), (_ANYWHERE,)), _HTTPS)
+    if not (anywhere if by_routes else any(_concerns(rule, _HTTPS) for rule in rules)):
+        fix = f"allow TCP {_HTTPS} out of it"
+        yield f"{listed(own.groups)} lets no HTTPS out", fix, https_out(min(own.groups))
 
 
 def _way_out(

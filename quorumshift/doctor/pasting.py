@@ -151,6 +151,44 @@ def gateway_endpoints(
     return tuple(commands), tuple(terraform)
 
 
+def private_dns(endpoints: Iterable[str]) -> Paste:
+    """Give these interface endpoints the usual names of their APIs."""
+    return tuple(
+        f"aws ec2 modify-vpc-endpoint --vpc-endpoint-id {one} --private-dns-enabled"
+        for one in sorted(endpoints)
+    ), ("# in each aws_vpc_endpoint", "private_dns_enabled = true")
+
+
+def routes_to(endpoint: str, tables: Iterable[str]) -> Paste:
+    """Add a gateway endpoint to these route tables."""
+    where, terraform = sorted(tables), []
+    for table in where:
+        terraform += [
+            f'resource "aws_vpc_endpoint_route_table_association" "{endpoint}_in_{table}" {{',
+            f'vpc_endpoint_id = "{endpoint}"',
+            f'route_table_id = "{table}"',
+            "}",
+        ]
+    command = f"aws ec2 modify-vpc-endpoint --vpc-endpoint-id {endpoint} --add-route-table-ids"
+    return (f"{command} {' '.join(where)}",), tuple(terraform)
+
+
+def https_out(group: str) -> Paste:
+    """A rule that lets a security group call AWS."""
+    return (
+        f"aws ec2 authorize-security-group-egress --group-id {group} --protocol tcp --port 443 "
+        "--cidr 0.0.0.0/0",
+    ), (
+        f'resource "aws_vpc_security_group_egress_rule" "{group}_to_aws" {{',
+        f'security_group_id = "{group}"',
+        'cidr_ipv4 = "0.0.0.0/0"',
+        'ip_protocol = "tcp"',
+        "from_port = 443",
+        "to_port = 443",
+        "}",
+    )
+
+
 def together(*pastes: Paste) -> Paste:
     """One after the other."""
     commands, terraform = (tuple(line for one in pastes for line in one[n]) for n in (0, 1))

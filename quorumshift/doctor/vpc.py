@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -90,10 +91,17 @@ class SecurityGroup:
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """A VPC endpoint. A gateway has no security groups, and needs no private DNS."""
+    """A VPC endpoint. A gateway has no security groups, and needs no private DNS.
+
+    ``tables``: the route tables of a gateway; ``None``: it is an interface.
+    ``is_limited``: its policy does not allow everything to everybody.
+    """
 
     private_dns: bool = True
     groups: frozenset[str] = frozenset()
+    id: str = ""
+    tables: frozenset[str] | None = None
+    is_limited: bool = False
 
 
 @query("ec2:DescribeVpcs", absent=_NONE)
@@ -166,11 +174,24 @@ def read_endpoints(aws: Aws) -> Mapping[str, Endpoint]:
         name[1]: Endpoint(
             one.get("VpcEndpointType") != "Interface" or bool(one.get("PrivateDnsEnabled")),
             frozenset(group["GroupId"] for group in one.get("Groups") or ()),
+            str(one.get("VpcEndpointId", "")),
+            frozenset(one.get("RouteTableIds", ()))
+            if one.get("VpcEndpointType") == "Gateway"
+            else None,
+            _is_limited(one.get("PolicyDocument")),
         )
         # S3 may have both kinds. Then the gateway counts.
         for one in sorted(available, key=lambda one: one.get("VpcEndpointType") == "Gateway")
         if (name := _SERVICE.search(one["ServiceName"]))
     }
+
+
+def _is_limited(policy: str | None) -> bool:
+    statements = json.loads(policy)["Statement"] if policy else []
+    return any(
+        one["Effect"] == "Deny" or "Condition" in one or one.get("Action") not in ("*", ["*"])
+        for one in (statements if isinstance(statements, list) else [statements])
+    )
 
 
 def _placements(aws: Aws) -> list[Placement]:

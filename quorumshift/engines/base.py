@@ -106,11 +106,11 @@ class Engine(ABC):
 
         return LogStorage(context.client("logs"), context.settings.evidence_group, context.clock)
 
-    def messages(self, service: str) -> Messages:
+    def messages(self, settings: Settings) -> Messages:
         """Return what words the notifications of its executions."""
         from quorumshift.domain.messages.outcome import Messages
 
-        return Messages(service)
+        return Messages(settings.service)
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
         """Return the server kind's client, or a wrapper of it."""

@@ -265,6 +265,10 @@ class Fleet:
                 f"ECS refused the tag {next(iter(tags))} on {service.name}: {message(error)}"
             ) from error
 
+    def untag(self, service: ServiceState, keys: Sequence[str]) -> None:
+        """Remove tags of a service."""
+        self._ecs.untag_resource(resourceArn=service.described["serviceArn"], tagKeys=[*keys])
+
     def abandon(self, service: str) -> bool:
         """Have ECS roll back the service's running deployment. Returns whether there was one."""
         which: dict[str, Any] = {"cluster": self._cluster, "service": service}

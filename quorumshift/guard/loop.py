@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from botocore.exceptions import ClientError
 
 from quorumshift.domain.cluster.matching import wait_after_scale_in
+from quorumshift.domain.cluster.naming import named
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.deployment.approval import Pause
 from quorumshift.domain.deployment.poll import assess_deployment
@@ -35,13 +36,14 @@ from quorumshift.guard.decisions.identity import (
     recognised,
     sparing,
 )
+from quorumshift.guard.decisions.labels import in_names, names_of
 from quorumshift.guard.decisions.memory import MOST_ITEMS, WAIT, DoneStep, Observation, Poll
 from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import ServiceState
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.decisions.verdict import FROZEN, is_late, is_loading
 from quorumshift.guard.fitness import limits_of
-from quorumshift.guard.views.messages import GuardMessages
+from quorumshift.guard.views.messages import GuardMessages, sender_of
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
@@ -152,6 +154,7 @@ class Guard:
             gates.update(alarms=alarms, checks=checks)
         seen = self._observe(state, services, read, follows=True, **gates)
         decision = decide(seen, replace(last, cache=cache), self.limits)
+        decision = replace(decision, poll=in_names(decision.poll, seen))
         lacks = cache.unsaved and stored is not None
         if not (thorough or (decision.only_waits(seen) and not lacks)):
             found = decision.poll
@@ -344,12 +347,12 @@ class Guard:
             if decision.check:
                 return self._check(poll, record, decision.check), 0
             if decision.ask:
-                poll = self._ask(poll, decision.ask)
+                poll = self._ask(poll, seen, decision.ask)
             if poll.rule is Rule.FREEZE:
                 text = f"{seen.frozen}. It goes on afterwards."
-                poll = self._notify_once(poll, FROZEN, "paused", text)
-            poll = self._warn_of_outage(self._warn_of_waits(poll, record), seen)
-            poll = self._warn_of_loading(poll)
+                poll = self._notify_once(poll, seen, FROZEN, "paused", text)
+            poll = self._warn_of_outage(self._warn_of_waits(poll, seen, record), seen)
+            poll = self._warn_of_loading(poll, seen)
         return poll, self._pause(poll, at_rest=move.at_rest)
 
     def _if_table_answers(self, poll: Poll, write: Callable[[], None]) -> Poll:
@@ -365,14 +368,16 @@ class Guard:
 
     def act(self, poll: Poll, step: Step, seen: Observation) -> tuple[Poll, float]:
         """Try a step once. If it fails, ``waits_for`` says why."""
+        names = names_of(poll.labels)
+        node = names.get(step.address, step.address)
         try:
             if step.kind is not StepKind.LOCK and self.clock.now() - seen.at > _FRESH_SECONDS:
                 raise Transient("the nodes took too long to answer")
             self.apply(step, seen.facts.observation)
         except (ChangeRefused, Transient) as error:
-            poll = replace(poll, waits_for=f"{step.kind} {step.address} failed: {error}")
+            poll = replace(poll, waits_for=f"{step.kind} {node} failed: {error}")
             return poll, _RETRY if isinstance(error, Transient) else PAUSE
-        done = DoneStep(self.clock.now(), step.kind, step.address, step.reason)
+        done = DoneStep(self.clock.now(), step.kind, step.address, named(step.reason, names), node)
         if poll.steps and replace(poll.steps[-1], at=done.at) == done:
             return poll, self._pause_after(poll.steps[-1])  # ECS or Raft does not show it yet
         return replace(poll, steps=(*poll.steps, done)[-MOST_ITEMS:]), 0
@@ -404,7 +409,9 @@ class Guard:
         """Run the team's own checks on a new voter, and log the result."""
         checked = (*poll.memory.checked, str(node.task))
         joined = "is ready" if poll.cluster and poll.cluster.declared else "has got its vote"
-        found = HookResult(f"Node {len(checked)}", True, f"{node.address} {joined}.")
+        label = poll.labels[node.address]
+        task = label.node if label.node == label.task else f"{label.node}/{label.task}"
+        found = HookResult(task, True, f"{label.node} {joined}.")
         if (own := self.own_checks) and Rule.CHECKS not in record.skips:
             url = f"http://{node.address}:{self.settings.port}"
             found = replace(own, test_url=url).ask(record.deployment(), found)
@@ -412,14 +419,14 @@ class Guard:
         memory = replace(poll.memory, checked=checked)
         return replace(poll, checks=(*poll.checks, found), memory=memory)
 
-    def _ask(self, poll: Poll, pause: Pause) -> Poll:
+    def _ask(self, poll: Poll, seen: Observation, pause: Pause) -> Poll:
         text, deployment = f"It waits for your approval {place_of(pause)}.", poll.deployment.id
         asking = HookResult(f"Pause {pause.name}", True, text, {pause.asks: ""})
         self.store.evidence.write(deployment, asking)
-        poll = self._notify_once(poll, pause.name, "waits for your approval", text, pause)
+        poll = self._notify_once(poll, seen, pause.name, "waits for your approval", text, pause)
         return replace(poll, checks=(*poll.checks, asking))
 
-    def _warn_of_waits(self, poll: Poll, record: Record) -> Poll:
+    def _warn_of_waits(self, poll: Poll, seen: Observation, record: Record) -> Poll:
         """Notify before the tool that may have started the deployment stops waiting for it."""
         memory = poll.memory
         if not record.foreign or not memory.left or poll.is_rollback:
@@ -434,7 +441,7 @@ class Guard:
                     f"minutes, and {memory.left} nodes are left. The cluster is guarded all the "
                     "same, also in a rollback."
                 )
-                poll = self._notify_once(poll, tool, "takes long", text)
+                poll = self._notify_once(poll, seen, tool, "takes long", text)
         return poll
 
     def _warn_of_outage(self, poll: Poll, seen: Observation) -> Poll:
@@ -451,9 +458,9 @@ class Guard:
         if self.limits.managed:
             text += f" {_LAST_RESORT}"
         key = f"down {found.waiting if found else ()}"
-        return self._notify_once(poll, key, "waits for nodes that are down", text)
+        return self._notify_once(poll, seen, key, "waits for nodes that are down", text)
 
-    def _warn_of_loading(self, poll: Poll) -> Poll:
+    def _warn_of_loading(self, poll: Poll, seen: Observation) -> Poll:
         memory, now = poll.memory, poll.at
         if not (memory.loading and is_loading(memory, now) and is_late(memory, now, self.limits)):
             return poll
@@ -462,13 +469,20 @@ class Guard:
             "minutes. Stopped, it would only load again, so the deployment waits. If that is "
             "usual, raise deployment.node_minutes."
         )
-        return self._notify_once(poll, "loading", "waits for a node that loads", text)
+        return self._notify_once(poll, seen, "loading", "waits for a node that loads", text)
 
     def _notify_once(
-        self, poll: Poll, key: str, title: str, text: str, pause: Pause | None = None
+        self,
+        poll: Poll,
+        seen: Observation,
+        key: str,
+        title: str,
+        text: str,
+        pause: Pause | None = None,
     ) -> Poll:
         if key in poll.memory.notified:
             return poll
-        found = GuardMessages(self.settings.service).waits(poll.deployment.id, title, text, pause)
+        messages = GuardMessages(sender_of(self.settings, seen))
+        found = messages.waits(poll.deployment.id, title, text, pause)
         self.notifier.publish(found.subject, found.message)
         return replace(poll, memory=replace(poll.memory, notified=(*poll.memory.notified, key)))

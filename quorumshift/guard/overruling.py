@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -11,7 +12,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.replacement import task_id
-from quorumshift.domain.errors import InvalidRequest, Transient
+from quorumshift.domain.errors import InvalidRequest, QuorumshiftError, Transient
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import unlocking
 from quorumshift.guard.decisions.events import Paused, Skipping, Unlocked
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from quorumshift.guard.records import RollingDeployments
 
 _SHORTEST_ID = 6
+_REMOVAL_SECONDS = 3 * 3600
 _AWS_FAILS = (BotoCoreError, ClientError, Transient)
 _TOO_OLD = "the installed guard is of an earlier release; run `quorumshift install` first"
 
@@ -71,6 +73,26 @@ class Overruler:
         for service in (one for one in fleet.services() if one.name in unlock.tasks):
             fleet.tag(service, {unlocking.TAG: unlocking.ENDED})
         self._store(replace(unlock, until=self.deployments.clock.now()))
+
+    def unlock_for_removal(self, by: str) -> str:
+        """Release every lock, so that the functions take none again while they last. Returns what
+        to say. The stack releases whatever is left when they are gone."""
+        try:
+            unlock, _ = self.planned((), _REMOVAL_SECONDS, by, "the guard is being removed")
+            return (
+                f"{len(self.unlock(unlock))} locks are released; nothing guards a deployment now."
+            )
+        except (*_AWS_FAILS, QuorumshiftError) as error:
+            return f"The locks go only after the functions: {error}"
+
+    def forget(self) -> None:
+        """Remove the tags of an unlock from services without a guard, so that the next one does not
+        heed them. If that fails, they expire."""
+        fleet, keys = self.deployments.fleet, (unlocking.TAG, unlocking.WHO_TAG)
+        with contextlib.suppress(*_AWS_FAILS):
+            for service in fleet.present()[0]:
+                if any(one["key"] in keys for one in service.described.get("tags") or ()):
+                    fleet.untag(service, keys)
 
     def _store(self, unlock: Unlock) -> None:
         """The tags alone are enough, so nothing here fails the command."""

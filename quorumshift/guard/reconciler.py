@@ -35,6 +35,7 @@ from quorumshift.guard.decisions.watch import PAUSE_SECONDS, WATCH_SECONDS
 from quorumshift.guard.loop import IDLE, LONGEST_POLL, OUTAGE_SECONDS, Guard
 from quorumshift.guard.reporting import Reporter
 from quorumshift.guard.starting import FOLLOW, RESTART, owner_of
+from quorumshift.guard.views.messages import sender_of
 from quorumshift.names import WATCH
 from quorumshift.usecases.periodic import PeriodicResult
 
@@ -132,15 +133,14 @@ class Reconciler:
         """Store what an observation adds to the state, and report a voter that has failed just
         after its deployment. Returns the observation with the new state."""
         deployments = self.guard.deployments
-        self._reporter.unlock(seen.state)
+        self._reporter.unlock(seen.state, seen)
         if seen.missing or not seen.services:
             return seen
         state = deployments.outcome(seen.state, AtRest(seen.facts, steady), seen.services).state
         if (watch := state.watch) and watch.failure and not stored.has_failed_late:
             text = f"{watch.failure.rstrip('. ')}. {seen.health}"
-            found = notice.failed_late(
-                deployments.settings.service, watch.deployment, text, final=watch.irreversible
-            )
+            sender = sender_of(deployments.settings, seen)
+            found = notice.failed_late(sender, watch.deployment, text, final=watch.irreversible)
             self.alerter.notify_once(f"failed-late-{watch.deployment}", found)
         deployments.save(stored, state)  # if another was faster, the next observation will do
         return replace(seen, state=state)
@@ -172,7 +172,8 @@ class Reconciler:
 
     def _maintain(self, found: PeriodicResult, seen: Observation) -> PeriodicResult:
         busy = bool(unsettled(seen.services) or (seen.record and seen.record.is_open))
-        name = self.maintainer.run(seen.facts, _restart, busy=busy, held=bool(seen.held))
+        maintainer = replace(self.maintainer, name=sender_of(self.guard.settings, seen))
+        name = maintainer.run(seen.facts, _restart, busy=busy, held=bool(seen.held))
         return _started(found, name) if name else found
 
     # The repair loop

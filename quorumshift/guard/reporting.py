@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from quorumshift.domain.cluster.health import alarms
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.domain.messages import notice
+from quorumshift.domain.messages.guard import GuardSender
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, Gap, first_expiry
 from quorumshift.guard.decisions import reminders
 from quorumshift.guard.decisions.advice import next_step, on_hold, outage_of
@@ -18,7 +19,7 @@ from quorumshift.guard.decisions.memory import Observation
 from quorumshift.guard.decisions.reminders import Told
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.decisions.unlocking import Unlock
-from quorumshift.guard.views.messages import GuardMessages
+from quorumshift.guard.views.messages import GuardMessages, sender_of
 
 if TYPE_CHECKING:
     from quorumshift.guard.loop import Guard
@@ -50,19 +51,19 @@ class Reporter:
     def reported(self) -> StoredJournal[Reported]:
         return self.guard.store.journal(Reported, "health", most=1, audited=False)
 
-    @property
-    def _messages(self) -> GuardMessages:
-        return GuardMessages(self.guard.settings.service)
+    def _sender(self, seen: Observation | None) -> GuardSender:
+        return sender_of(self.guard.settings, seen)
 
-    def unlock(self, state: State) -> None:
+    def unlock(self, state: State, seen: Observation | None = None) -> None:
         """Record and report an unlock, and its end."""
         if not (unlock := state.unlock):
             return
+        messages = GuardMessages(self._sender(seen))
         if unlock.is_on(self.guard.clock.now()):
             cause = f"unlocked-{unlock.until:.0f}-{unlock.nodes}"
-            found = self._messages.unlocked(unlock)
+            found = messages.unlocked(unlock)
         else:
-            cause, found = f"relocked-{unlock.since:.0f}", self._messages.relocked(unlock)
+            cause, found = f"relocked-{unlock.since:.0f}", messages.relocked(unlock)
         sent, minute = self.alerter.sent, self.guard.clock.now() // 60
         if not sent.was_sent(cause) and sent.claim(f"{cause}-{minute:.0f}"):  # several may run
             self.guard.store.journal(Unlock, "unlocks").write(unlock)
@@ -73,7 +74,7 @@ class Reporter:
         if not (found := outage_of(seen, self.guard.limits)):
             self._outages.change(lambda _: ())
             return False
-        message = self._messages.down(found, seen.services, self._next(seen))
+        message = GuardMessages(self._sender(seen)).down(found, seen.services, self._next(seen))
         self._remind(
             self._outages, [" ".join(sorted((*found.mute, *found.gone)))], lambda _: message
         )
@@ -100,7 +101,7 @@ class Reporter:
             told = {QUORUM_LOST}
         elif not limits.managed and (was_down or not outage_of(seen, limits)):
             told |= {QUORUM_LOST, MEMBERSHIP_UNKNOWN} if self.outage(seen) else set()
-        self._gaps({gap.code: gap for gap in gaps if gap.code not in told})
+        self._gaps(seen, {gap.code: gap for gap in gaps if gap.code not in told})
         self._health(seen)
         return seen, gaps
 
@@ -112,10 +113,10 @@ class Reporter:
         held = on_hold(seen)
         return next_step(seen, self.guard.limits) or (held.ways_out() if held else "")
 
-    def _gaps(self, gaps: dict[str, Gap]) -> None:
+    def _gaps(self, seen: Observation, gaps: dict[str, Gap]) -> None:
         def message(codes: Sequence[str]) -> notice.Notification:
             sentences = (gaps[code].sentence for code in codes)
-            return notice.not_guarded(self.guard.settings.service, sentences)
+            return notice.not_guarded(self._sender(seen), sentences)
 
         journal, now = self.guard.store.journal(Told, "gaps", audited=False), self.guard.clock.now()
         journal.change(lambda told: reminders.lasting(told, gaps, now))
@@ -150,7 +151,7 @@ class Reporter:
         if lasts and (count != last.told or reminds):
             text, well = " ".join((seen.health, *alarms(cluster))), count is None
             advice = next_step(seen, self.guard.limits)
-            found = notice.health_changed(self.guard.settings.service, text, advice, well=well)
+            found = notice.health_changed(self._sender(seen), text, advice, well=well)
             self.guard.notifier.publish(found.subject, found.message)
             times = last.times + 1 if count == last.told else 1
             now = replace(now, told=count, told_at=seen.at, times=times)

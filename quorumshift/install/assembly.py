@@ -10,7 +10,7 @@ from __future__ import annotations
 import graphlib
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -24,7 +24,7 @@ BUCKET = "AssetBucket"
 @dataclass(frozen=True, slots=True)
 class Stack:
     """``objects``: what the bucket must hold, by key. ``key``: that of the template.
-    ``protected``: whether it has termination protection."""
+    ``protected``: whether it has termination protection. ``parameters``: ``None`` is our bucket."""
 
     name: str
     template: Json
@@ -32,6 +32,7 @@ class Stack:
     objects: Mapping[str, bytes]
     tags: Mapping[str, str]
     protected: bool
+    parameters: Sequence[Json] | None = None
 
 
 def stacks_of(assembly: Path, kept_log: str = "") -> list[Stack]:
@@ -61,10 +62,15 @@ def _stack(assembly: Path, name: str, properties: Json, kept_log: str) -> Stack:
     template["Parameters"][BUCKET] = {"Type": "String"}
     _leave_out(template["Resources"], kept_log)
     template = {section: value for section, value in template.items() if value}
-    text = json.dumps(template, separators=(",", ":")).encode()
-    key = f"{hashlib.sha256(text).hexdigest()}.json"
+    key, text = packed(template)
     protected = bool(properties.get("terminationProtection"))
     return Stack(name, template, key, {**objects, key: text}, properties["tags"], protected)
+
+
+def packed(template: Json) -> tuple[str, bytes]:
+    """Return the key and the content of a template's object."""
+    text = json.dumps(template, separators=(",", ":")).encode()
+    return f"{hashlib.sha256(text).hexdigest()}.json", text
 
 
 def _leave_out(resources: Json, log: str) -> None:

@@ -42,12 +42,14 @@ class StackEnding(StrEnum):
     ``unchanged``: there was nothing to do.
     ``previewed``: it was a dry run.
     ``refused``: nothing was changed, for a check that fails or because you said no.
+    ``undone``: after the update some nodes no longer answered, so the stack is as it was before.
     """
 
     DONE = "done"
     UNCHANGED = "unchanged"
     PREVIEWED = "previewed"
     REFUSED = "refused"
+    UNDONE = "undone"
 
 
 def changes_text(changes: Sequence[ResourceChange], width: int) -> str:

@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.domain.errors import QuorumshiftError, Transient
-from quorumshift.install.assembly import BUCKET, Json, Stack
+from quorumshift.install.assembly import BUCKET, Json, Stack, packed
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.changes import Action, ResourceChange
 from quorumshift.ports.system import Clock
@@ -104,6 +104,19 @@ class Stacks:
             bool(one.get("EnableTerminationProtection")),
         )
 
+    def as_it_is(self, existing: Existing) -> Stack:
+        """Return what would bring a stack back after an update, while its packages are kept."""
+        (one,) = self._client.describe_stacks(StackName=existing.id)["Stacks"]
+        template = self._client.get_template(StackName=existing.id)["TemplateBody"]
+        (key, text), tags = packed(template), {t["Key"]: t["Value"] for t in one.get("Tags", ())}
+        parameters = [
+            {name: each[name] for name in ("ParameterKey", "ParameterValue")}
+            for each in one.get("Parameters", ())
+        ]
+        return Stack(
+            existing.name, template, key, {key: text}, tags, existing.protected, parameters
+        )
+
     @contextlib.contextmanager
     def prepared(self, stack: Stack, existing: Existing | None) -> Iterator[Prepared | None]:
         """Yield what would change; ``None``: nothing. A new stack needs no call for that. A change
@@ -181,10 +194,11 @@ class Stacks:
     def _uploaded(self, stack: Stack) -> Json:
         """Upload the stack's objects, and return the parameters of a call that uses them."""
         self._bucket.put(stack.objects)
+        ours = [{"ParameterKey": BUCKET, "ParameterValue": self._bucket.name}]
         return {
             "StackName": stack.name,
             "TemplateURL": self._bucket.url(stack.key),
-            "Parameters": [{"ParameterKey": BUCKET, "ParameterValue": self._bucket.name}],
+            "Parameters": ours if stack.parameters is None else stack.parameters,
             "Tags": [{"Key": key, "Value": value} for key, value in stack.tags.items()],
             "Capabilities": ["CAPABILITY_NAMED_IAM"],
             **self._role,

@@ -62,7 +62,7 @@ def _all(document: Document) -> Iterator[Finding]:
     view = view_of(document)
     yield from _prepared(document)
     for step in steps(document):
-        text = f"{step['kind']} {step['address']}: {step['reason']}"
+        text = f"{step['kind']} {step.get('node') or step['address']}: {step['reason']}"
         yield Finding("step", f"step {step['at']} {text}", text, dict(step))
     yield from _stages(document)
     if weights := view.traffic():
@@ -149,7 +149,7 @@ def _failures(document: Document) -> Iterator[Finding]:
     for failure in failures(document):
         code = failure.get("exitCode")
         exit_code = f", exit code {code}" if code is not None else ""
-        task = view_of(document).new_task(short(failure["task"]))
+        task = view_of(document).new_task(str(failure["task"]))
         text = f"{task} stopped: {failure['reason']}{exit_code}"
         yield Finding("task", f"task {failure['task']}", text, dict(failure))
 
@@ -166,7 +166,7 @@ def _cluster(document: Document) -> Iterator[Finding]:
     if found := table(said, "evidence"):
         why = "" if view.expects(said) else f". {sentence(said)}"
         data = {"decision": said.get("decision"), **found}
-        yield Finding("raft", "cluster", f"{cluster_line(found)}{why}", data)
+        yield Finding("raft", "cluster", view.named(f"{cluster_line(found)}{why}"), data)
 
 
 def _meaning(meaning: Document) -> Iterator[Finding]:

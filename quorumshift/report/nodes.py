@@ -8,7 +8,6 @@ passes to another node between two commands.
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -16,14 +15,11 @@ from datetime import UTC, datetime
 from quorumshift.domain.cluster.health import health_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.handover.locks import is_locked, is_ours, unlocked_votes
 from quorumshift.domain.text import and_list, comma_list, one_line
 from quorumshift.report.wrapping import WIDTH
 
 _LETTERS = {Colour.BLUE: "b", Colour.GREEN: "g", Colour.NONE: "x"}
-_SHORT_ID = 6
-"""So many characters of a task's id name it."""
 
 
 class Nodes:
@@ -105,34 +101,6 @@ class NamedNodes(Nodes):
 
     def _follows(self, one: str, other: str, marks: dict[str, str]) -> bool:
         return False  # these names form no range
-
-
-def stable_names(tasks: Mapping[str, str | None], services: Mapping[str, str]) -> dict[str, str]:
-    """Return address → name.
-
-    ``tasks``: each node's address → its task. ``services``: each task → its service, if every node
-    has its own. That is the name then, and a second task makes it ``zk-1/3f9a2c``. Otherwise the
-    name is the start of the task's id. A node without a task has only its address.
-    """
-    ids = {at: task_id(task) for at, task in tasks.items() if task and task != at}
-    starts = Counter(one[:_SHORT_ID] for one in ids.values())
-    service_at = {at: services.get(task or "", "") for at, task in tasks.items()}
-    sizes = Counter(service_at.values())
-
-    def name(at: str) -> str:
-        if at not in ids:
-            return at
-        short = ids[at][:_SHORT_ID] if starts[ids[at][:_SHORT_ID]] == 1 else ids[at]
-        if not (service := service_at[at]):
-            return short
-        return service if sizes[service] == 1 else f"{service}/{short}"
-
-    return {at: name(at) for at in tasks}
-
-
-def is_named(task: str | None, text: str) -> bool:
-    """Whether ``text`` is the task's id, or as much of it as :func:`stable_names` shows."""
-    return len(text) >= _SHORT_ID and task_id(task).startswith(text)
 
 
 def _natural(address: str) -> list[tuple[str, int]]:

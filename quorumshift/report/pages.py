@@ -7,6 +7,7 @@ from itertools import accumulate
 from typing import Any
 
 from quorumshift.domain.cluster.health import Decision, Verdict
+from quorumshift.domain.cluster.naming import named
 from quorumshift.domain.data import from_json, table, to_json
 from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
 from quorumshift.domain.deployment.marks import unread_text
@@ -53,6 +54,8 @@ def verdict_as_text(verdict: Verdict, busy: str = "", *, held: bool = False) -> 
 
 def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: int = WIDTH) -> str:
     """The page of ``quorumshift status``: three answers, the nodes, and then the details."""
+    names = {row.address: row.stable_name for row in nodes if row.stable_name}
+    due = from_json(DuePlan, found["due"]).text if found.get("due") else ""
     rows = [
         ("service", found["service"]),
         (
@@ -65,9 +68,12 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
         ("execution", _execution(found["execution"])),
         ("console", execution_page((found["execution"] or {}).get("executionArn", ""))),
         ("last", "" if found["deployment"] or found["execution"] else _last(found["last"])),
-        ("cluster", _cluster(found)),
-        *(("unguarded", from_json(Gap, gap).sentence) for gap in found.get("gaps", ())),
-        ("due", from_json(DuePlan, found["due"]).text if found.get("due") else ""),
+        ("cluster", named(_cluster(found), names)),
+        *(
+            ("unguarded", named(from_json(Gap, gap).sentence, names))
+            for gap in found.get("gaps", ())
+        ),
+        ("due", named(due, names)),
         ("risk", found.get("risk")),
         ("nodes", found["tasks"]),
         *(("locks", text) for text in lock_remarks(nodes)),

@@ -232,18 +232,18 @@ def _alarms(document: Document) -> Iterator[tuple[str, RenderableType]]:
 
 def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
     """The voters and learners by colour, and what the last poll found wrong."""
-    said = verdict(document)
+    said, view = verdict(document), view_of(document)
     leader = table(said, "evidence").get("leader")
     members = [node for node in nodes(document) if node["standing"] in ("voter", "learner")]
     members.sort(key=lambda node: (str(node["colour"]), -len(str(node["standing"]))))
     for colour, same in groupby(members, key=lambda node: str(node["colour"])):
         rows = [_standings(standing, list(those), leader) for standing, those in _grouped(same)]
         style = colour if colour in ("blue", "green") else ""
-        yield view_of(document).sides().get(colour, "others"), Text("; ".join(rows), style=style)
+        yield view.sides().get(colour, "others"), Text(view.named("; ".join(rows)), style=style)
     if said and said.get("decision") != "proceed":
         why = " ".join(texts(said, "reasons"))
         why = tolerance_line(table(said, "evidence")) if waits_for(document) else why
-        yield "cluster", Text(why, style="yellow")
+        yield "cluster", Text(view.named(why), style="yellow")
 
 
 def _grouped(same: Iterator[Document]) -> Iterator[tuple[str, Iterator[Document]]]:

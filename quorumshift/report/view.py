@@ -11,7 +11,7 @@ from quorumshift.domain.deployment.approval import HOOK_MINUTES, Pause
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.report.nodes import Nodes
-from quorumshift.report.reading import Document, approval, stages, traffic
+from quorumshift.report.reading import Document, approval, short, stages, traffic
 from quorumshift.states import STATES
 
 
@@ -58,9 +58,17 @@ class View:
         running = (row["name"] for row in stages(self.document) if row["status"] == "running")
         return pause.stage in running
 
-    def new_task(self, name: str) -> str:
+    def new_task(self, arn: str) -> str:
         """A task of the new version, as the subject of a sentence."""
-        return f"{name} of green"
+        return f"{short(arn)} of green"
+
+    def named(self, text: str) -> str:
+        """A sentence with the nodes' names in place of their addresses, if they have any."""
+        return text
+
+    def failed_task(self, arn: str) -> dict[str, str]:
+        """What is known of a task that has stopped: its ``node`` and its ``revision``."""
+        return {"revision": str(table(self.document, "revision").get("to") or "")}
 
     def expects(self, verdict: Document) -> bool:
         """Whether this verdict on the cluster needs no remark."""
@@ -97,13 +105,17 @@ class View:
         """Until when an approval counts, in epoch seconds."""
         return approval(self.document).until or asked_at + HOOK_MINUTES * 60
 
-    def frame(self, names: Nodes | None) -> dict[str, Any]:
+    def frame(self) -> dict[str, Any]:
         """Further keys of the page's frame."""
         return {}
 
     def names(self, seen: ClusterObservation, before: Nodes | None) -> Nodes:
         """Name the nodes, and keep the names from ``before``."""
         return Nodes(seen, before)
+
+    def label(self, address: str, number: str) -> dict[str, Any]:
+        """The name of a node, and further keys of it. ``number``: from :meth:`names`."""
+        return {"name": number}
 
     def old_tasks(self, first: ClusterObservation) -> set[str]:
         """The tasks of the old version, if the first observation's colours do not tell them."""

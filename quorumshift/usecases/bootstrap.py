@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import no_cluster
 from quorumshift.domain.recovery.bootstrap import (
     BootstrapRecord,
@@ -36,7 +37,7 @@ _SENDING_SECONDS = 300
 class Bootstrapper:
     """Names the bootstrap nodes, and sends them the record. All methods raise ``Transient``."""
 
-    service: str
+    service: Sender
     observer: Observer
     store: BootstrapStore
     tasks: BootstrapTasks

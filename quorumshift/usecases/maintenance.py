@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from typing import Any
 
+from quorumshift.domain.cluster.naming import named
 from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.maintenance.notices import (
@@ -28,6 +29,7 @@ from quorumshift.domain.maintenance.plan import (
     due_text,
     plan_due,
 )
+from quorumshift.domain.messages.guard import GuardSender, Sender
 from quorumshift.domain.messages.notice import nodes_due
 from quorumshift.domain.request.request import LONGEST_DESCRIPTION
 from quorumshift.domain.rules import Due, Rule
@@ -60,7 +62,7 @@ class Maintainer:
     """``name``: of the cluster, for messages. ``plans``: what ``status`` shows. ``deploys``: the
     executions of ``deploy``. ``configured``: returns the circumstances that the keys decide."""
 
-    name: str
+    name: Sender
     home: Home
     tasks: Placements
     notices: Journal[Retirement]
@@ -109,7 +111,9 @@ class Maintainer:
             given = replace(given, replaced_at=tried.stopped)
         plan, name = plan_due(facts, placements, notices, given), ""
         if plan.rule is None:
-            about = {"description": due_text(plan.first)[:LONGEST_DESCRIPTION], "initiator": "AWS"}
+            names = self.name.names if isinstance(self.name, GuardSender) else {}
+            why = named(due_text(plan.first), names)
+            about = {"description": why[:LONGEST_DESCRIPTION], "initiator": "AWS"}
             name = self.deploys.start_after(last.name, DUE, json.dumps(about | {**request(plan)}))
         else:
             self._report(plan)

@@ -16,6 +16,7 @@ from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import (
     Notification,
     not_guarded,
@@ -301,7 +302,7 @@ class PeriodicReconciler:
 class Alerter:
     """Notifies the operator of what quorumshift cannot repair."""
 
-    service: str
+    service: Sender
     notifier: Notifier
     sent: SentMessages
 

@@ -43,9 +43,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         twins = why == TWINS
         ways = record.ways_out(twins=twins) if record else ways_out(why == FROZEN, twins=twins)
         may_be_fix = record is not None and record.ended_by is EndedBy.NOTHING
-        if advice := _last_poll(event).get("advice"):
-            ways = advice if w.settings.manages_members or may_be_fix else ways
-        outcome = GuardMessages(w.settings.service).held(state, now, ways)
+        key = "advice" if w.settings.manages_members or may_be_fix else "ifHeld"
+        ways = _last_poll(event).get(key) or ways
+        outcome = GuardMessages(w.messages.service).held(state, now, ways)
     else:
         outcome = w.messages.failed(state, now, touched)
     outcome = deliver(outcome, w.notifier, w.clock)

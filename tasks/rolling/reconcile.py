@@ -29,6 +29,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     maintains = may_make_a_node_due(event)
     found = budget.call(lambda: reconciler().run(scheduled=False, maintains=maintains))
     if found.messages:
-        notification = kept(w.settings.service, found.messages)
+        notification = kept(w.messages.service, found.messages)
         w.notifier.publish(notification.subject, notification.message)
     return {"started": "", "reason": " ".join((*found.actions, *found.failed))}

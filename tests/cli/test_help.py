@@ -10,7 +10,7 @@ import pytest
 from quorumshift.cli.main import COMMANDS, REHEARSE, main, parser
 from quorumshift.domain.deployment.strategy import parse_strategy
 
-WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema"}
+WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema", "manual", "policy"}
 """They write files or a script, so they have no form of the result."""
 SLOW = ("boto3", "botocore", "rich", "quorumshift.config.raft", "quorumshift_rehearsal")
 SLOW_FOR_THE_LIST = (*SLOW, "dataclasses", "importlib.metadata", "quorumshift.cli.commands")

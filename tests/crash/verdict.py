@@ -16,7 +16,6 @@ from tests.crash.faults import APPROVE, BUILD, USERS, Fault
 from tests.crash.functions import FunctionError
 from tests.crash.machines import DEPLOY, HANDOVER, Execution
 from tests.crash.recording import Call
-from tests.sample import SETTINGS
 
 if TYPE_CHECKING:
     from tests.crash.world import World
@@ -78,7 +77,7 @@ def messages_about(world: World, one: Execution) -> list[tuple[str, str]]:
     it must be true all the same."""
     sent = [(subject, text) for _, subject, text in world.aws.messages]
     return [
-        (subject.removeprefix(f"{SETTINGS.service}: "), text)
+        (subject.partition(": ")[2], text)
         for subject, text in (*sent, *_refused_by_sns(world))
         if one.arn in text
     ]

@@ -135,13 +135,15 @@ OTHERS = (
     Row("opensearch", _rehearsals_of("opensearch"), 2, by_test),
     Row("snaketron", r"^tests/rehearsal/test_snaketron_rehearsal", 2, by_test),
     Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
-    Row("rolling", r"^tests/(rehearsal/test_rolling_commands|pages/test_tutorial)", 0.5),
-    Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.5),
-    Row("rolling", r"^tests/rehearsal/test_(rolling|copies)\.py", 0.5, by_test),
+    Row("rolling", r"^tests/rehearsal/test_company", 1),
+    Row("rolling", r"^tests/(rehearsal/test_rolling_commands|pages/test_tutorial)", 0.65),
+    Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.65, by_test),
+    Row("rolling", r"^tests/rehearsal/test_(rolling|copies)\.py", 0.65, by_test),
+    Row("blue-green", r"^tests/releases/test_upgrade\.py", 0.65, by_test),
     Row(
         "blue-green",
-        r"^tests/(releases/test_upgrade|rehearsal/test_(adopting|baseline|bootstrap|by_ecs"
-        r"|every_verb|moving_to_ecs|own_checks|programs|pysyncobj|rehearsal))\.py",
+        r"^tests/rehearsal/test_(adopting|baseline|bootstrap|by_ecs|every_verb|moving_to_ecs"
+        r"|own_checks|programs|pysyncobj|rehearsal)\.py",
         0.65,
     ),
     Row("etcd", r"^tests/(launcher/|servers/(etcd/|test_contract))", 0.5),

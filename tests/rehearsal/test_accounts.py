@@ -182,8 +182,7 @@ def play(name, folder, program):
         assert "Deployed" in typed("quorumshift wait -- sh -e deploy.sh")
         assert (tasks(stage) & before, len(tasks(stage))) == (set(), len(NODES))
         assert observer.finish().quorum_lost_seconds == 0
-        lacking = {one.data.get("operation", one.text) for one in stage.events("error")}
-        assert lacking <= {"SimulatePrincipalPolicy"}, lacking  # doctor skips that check
+        assert [one.text for kind in ("error", "network") for one in stage.events(kind)] == []
 
 
 if __name__ == "__main__":

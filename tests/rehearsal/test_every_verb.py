@@ -43,9 +43,9 @@ from tests.report.matching import fitting, misfits
 
 OF_THE_REHEARSAL = {"rehearse"}
 """Its other options make another stage each: test_rehearsal.py and test_rehearse_usage.py."""
-WITHOUT_A_SERVICE = {"synth", "package", "raft", "schema", "complete"}
+WITHOUT_A_SERVICE = {"synth", "package", "raft", "schema", "complete", "manual"}
 """They ask nothing of AWS: tests/wheels, tests/report/test_documents.py, and in tests/cli
-test_raft_check.py and test_complete.py."""
+test_raft_check.py, test_complete.py and test_manual.py."""
 
 READS = re.compile(r":(Get|List|Describe|BatchGet)")
 

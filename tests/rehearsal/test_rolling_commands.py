@@ -136,7 +136,7 @@ def the_action_deploys(stage: Stage) -> None:
         assert step.wait(SECONDS) == 0, runner.told
     assert runner.outputs["ending"] == "deployed"
     assert "The cluster can spare it" in runner.told or "It is no member" in runner.told
-    assert "| Node 3 | pass |" in runner.summary
+    assert re.search(r"\| node-3 \| pass \|", runner.summary)
 
 
 def protected(stage: Stage) -> dict[str, bool]:
@@ -206,6 +206,9 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
         functions = stage.client("lambda").list_functions()["Functions"]
         return [one for one in buckets if "-guard-" in one] + functions
 
+    policy = stage.run(0, "policy", "on-call", *where)[0]
+    assert all(f"/{name}" in policy for name in configuration.ecs_services)
+    assert stage.run(0, "policy", "on-call", "--guard", configuration.names.root)[0] == policy
     assert stage.json(0, "uninstall", "--dry-run", *where)["ending"] == "previewed"
     with stage.on_a_terminal("no\n"):
         assert "Lambda::Function" in stage.run(4, "uninstall")[1]
@@ -233,7 +236,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     changed = stage.folder / "changed.toml"
     text = stage.described.read_text()
     changed.write_text(re.sub(r"node_minutes = \d+", "node_minutes = 77", text))
-    done = stage.json(0, *install, "--yes", "--config", str(changed))
+    done = stage.json(0, *install, "--yes", "--force", "--config", str(changed))
     assert {one["action"] for one in done["changes"]} == {"modify"}
     assert {key: one["to"] for key, one in done["keys"].items()} == {"deployment.node_minutes": 77}
     assert protected(stage) == dict.fromkeys(before, True)
@@ -277,7 +280,8 @@ STEPS = (
         the_guard_is_removed_and_installed_again,
         uses=(
             "install --dry-run --yes --libraries --config --region --profile --debug --output",
-            "install --skip-check",
+            "install --skip-check --force",
+            "policy --config --guard --region --profile --debug",
             "uninstall --dry-run --yes --config --region --profile --debug --output",
         ),
     ),

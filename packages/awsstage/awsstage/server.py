@@ -34,7 +34,7 @@ from awsstage.core.loud import (
     missing,
     refuse,
 )
-from awsstage.core.outage import Outage
+from awsstage.core.outage import UNAVAILABLE, Outage
 from awsstage.core.permissions import DENIED, cluster_of, denial, needed, refusal
 from awsstage.core.quick import import_moto
 from awsstage.core.shortcuts import parse_in_turns, take_shortcuts
@@ -42,10 +42,12 @@ from awsstage.core.world import AWS_PORT, REGION, World
 from awsstage.ecr.tags import TagsEngine
 from awsstage.eventbridge.events import EventsEngine
 from awsstage.eventbridge.schedules import SchedulesEngine
+from awsstage.iam.simulator import SimulatorEngine
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.sns.notifications import NotificationsEngine
 from awsstage.sqs.queues import QueuesEngine
 from awsstage.stepfunctions.engine import StepFunctionsEngine
+from awsstage.vpc.network import HasTasks, NetworkEngine
 
 _log = logging.getLogger("awsstage")
 _IN_TURNS = (
@@ -73,18 +75,23 @@ class EmbeddedAws:
     """moto and ``engines``, listening on ``world.endpoint``. One a process: moto's state is global.
 
     ``calls`` records every API call; ``builds`` knows the commits that can be built; ``outage`` has
-    it answer no function for a while; ``events`` can lose all events.
+    it answer no function for a while; ``events`` can lose all events; ``iam`` has the policies of
+    the organization.
     """
 
     def __init__(self, world: World, engines: Sequence[Engine] = ()) -> None:
         self.world = world
         self.calls = Calls()
-        self.lambdas = LambdaEngine(world, self.calls)
+        self.network = NetworkEngine([one for one in engines if isinstance(one, HasTasks)])
+        self.iam = SimulatorEngine()
+        self.lambdas = LambdaEngine(world, self.calls, self.network)
         self.builds = BuildsEngine(world)
         self.schedules = SchedulesEngine(world)
         self.events = EventsEngine(world)
         self.outage = Outage(world)
         self.engines: list[Engine] = [
+            self.network,
+            self.iam,
             self.lambdas,
             StepFunctionsEngine(world, self.lambdas),
             self.events,
@@ -112,7 +119,8 @@ class EmbeddedAws:
             parse_in_turns()
             for engine in self.engines:
                 engine.install()
-            self._server = _server(listening, Gate(self.world, self.calls, self.outage))
+            gate = Gate(self.world, self.calls, self.outage, self.network)
+            self._server = _server(listening, gate)
         threading.Thread(
             target=self._server.serve_forever, args=(0.05,), name="aws", daemon=True
         ).start()
@@ -143,13 +151,14 @@ class EmbeddedAws:
 
 class Gate:
     """The WSGI application around moto: records each call, refuses what the role of a function or a
-    task does not grant, and is loud where moto would not be."""
+    task does not grant or its network does not reach, and is loud where moto would not be."""
 
-    def __init__(self, world: World, calls: Calls, outage: Outage) -> None:
+    def __init__(self, world: World, calls: Calls, outage: Outage, network: NetworkEngine) -> None:
         self._moto = _dispatcher()
         self._world = world
         self._calls = calls
         self._outage = outage
+        self._network = network
         self._turns = {service: threading.Lock() for service in _IN_TURNS}
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> list[bytes]:
@@ -168,6 +177,9 @@ class Gate:
         if (nothing := self._outage.answer(caller, service)) is not None:
             return nothing
         try:
+            if why := caller and self._network.why_unreached(caller, service):
+                self._world.events.say("network", f"{caller} does not reach {service}: {why}")
+                return UNAVAILABLE
             task = self._world.task_roles.get(signature(environ).key)
             for action in needed(iam_action(service, name), body) if caller or task else ():
                 if task:

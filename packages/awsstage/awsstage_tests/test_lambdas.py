@@ -21,6 +21,7 @@ from awsstage.testing.made import make_role
 from awsstage.testing.plugin import Functions
 from awsstage.testing.service import until
 from awsstage.testing.waiting import waited_for
+from awsstage.vpc.network import NetworkEngine
 
 SOURCE = """
 import json, logging, os, sys, time
@@ -397,7 +398,9 @@ def test_after_the_end_nothing_is_started_any_more(
     from moto.awslambda.models import lambda_backends
 
     made = functions(SOURCE, "counts")["counts"]
-    engine = LambdaEngine(World(block=world.block, speed=60, directory=tmp_path), Calls())
+    engine = LambdaEngine(
+        World(block=world.block, speed=60, directory=tmp_path), Calls(), NetworkEngine()
+    )
     engine.folder.mkdir()
     engine.stop()
     outcome = engine.invoke(lambda_backends[ACCOUNT][REGION].get_function(made), {})

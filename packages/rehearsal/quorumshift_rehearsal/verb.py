@@ -71,6 +71,12 @@ def add_to(verb: Any) -> None:
         action="store_true",
         help="stay up after the result until Ctrl-C, and say how to reach the rehearsal",
     )
+    verb.add_argument(
+        "--playground",
+        action="store_true",
+        help="only start an embedded account with a running, unguarded etcd cluster, and print the "
+        "line with which your own commands reach it; it stays up until Ctrl-C",
+    )
     add_web(verb)
     verb.add_argument(
         "--baseline",
@@ -93,6 +99,8 @@ def _document() -> Any:
 
 def run(options: argparse.Namespace) -> int:
     """Rehearse; return the exit code."""
+    if options.playground:
+        return _playground(options)
     if options.between and (without := _without_deployment(options)):
         what = f"--between deploys nothing and brings its own number of tasks; leave {without} out"
         return say("rehearse", what, ExitCode.USAGE)
@@ -120,6 +128,22 @@ def run(options: argparse.Namespace) -> int:
     from quorumshift_rehearsal.command.arms import compare
 
     return explained(lambda: compare(options), options.debug)
+
+
+def _playground(options: argparse.Namespace) -> int:
+    from quorumshift.cli.main import REHEARSE, parser
+
+    alone = vars(parser(REHEARSE).parse_args([REHEARSE, "--playground"])) | {"debug": options.debug}
+    if vars(options) != alone:
+        return say("rehearse", "--playground takes no other option but --debug", ExitCode.USAGE)
+
+    def play() -> int:
+        from quorumshift_rehearsal.rolling import playground
+
+        playground.play(lambda text: print(page(text), file=sys.stderr, flush=True), put_out)
+        return ExitCode.OK
+
+    return explained(play, options.debug)
 
 
 def _without_deployment(options: argparse.Namespace) -> str:

@@ -13,13 +13,14 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.installation import run_module
-from quorumshift.cli.service import Service, add_options, explained, put, tell
+from quorumshift.cli.service import Service, add_options, explained, put, somebody, tell
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.text import and_list
 from quorumshift.report.wrapping import folded, width
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.guards import InstalledGuard
+    from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.install.assembly import Stack
     from quorumshift.install.bucket import PackageBucket
     from quorumshift.install.changes import ResourceChange, StackEnding
@@ -38,11 +39,12 @@ def add_install(command: Any) -> None:
     command.description = (
         "Install the guard of rolling deployments, or upgrade it. This runs `doctor`, shows what "
         "CloudFormation would change, asks, and ends when each voter is locked. No task restarts. "
-        "It needs the extra cdk, but neither npx nor `cdk bootstrap`."
+        "An update is undone if nodes that answered before no longer do. It needs the extra cdk, "
+        "but neither npx nor `cdk bootstrap`."
     )
     command.epilog = (
         "exit codes: 0 installed, or nothing to do; 1 it failed, or a voter is not locked; 2 bad "
-        "usage; 4 refused before anything was touched; 130 interrupted."
+        "usage; 3 undone; 4 refused before anything was touched; 130 interrupted."
     )
     _add_shared(command, "install", _install)
     command.add_argument(
@@ -51,13 +53,16 @@ def add_install(command: Any) -> None:
         metavar="NAME",
         help="install although this check of `doctor` fails; may be repeated",
     )
+    command.add_argument(
+        "--force", action="store_true", help="keep an update after which some nodes do not answer"
+    )
     add_libraries(command)
 
 
 def add_uninstall(command: Any) -> None:
     """Define ``quorumshift uninstall``."""
     command.description = (
-        "Remove the guard's stack and its packages, and release every lock. The services stay, "
+        "Release every lock, and remove the guard's stack and its packages. The services stay, "
         "and no task restarts. It is refused while a deployment is under way or held."
     )
     command.epilog = (
@@ -161,7 +166,8 @@ class _Installer:
         lines = [*(node_table(nodes, width=width()) if nodes else ()), *folded("", text, width())]
         document = {"ending": ending, "message": text, **lists, "keys": self.keys}
         put(self.options.output, document, lambda: "\n".join(lines))
-        return ExitCode.REFUSED if ending is StackEnding.REFUSED else ExitCode.OK
+        codes = {StackEnding.REFUSED: ExitCode.REFUSED, StackEnding.UNDONE: ExitCode.ROLLED_BACK}
+        return codes.get(ending, ExitCode.OK)
 
 
 def _install(job: _Installer) -> int:
@@ -172,7 +178,8 @@ def _install(job: _Installer) -> int:
     options, guard = job.options, job.find(job.guard)
     own = job.own_guard(guard)
     warn_of_open_points(options.config)
-    if why := _in_the_way(job.service, own) or _failed_checks(job.service, updates=bool(own)):
+    why = _in_the_way(job.service, own) or _failed_checks(job.service, updates=bool(own))
+    if why := why or ("" if own else _lacking_permissions(job.service)):
         return job.end(StackEnding.REFUSED, (), f"Nothing was installed. {why}")
     with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
         tell("writing the templates")
@@ -181,9 +188,9 @@ def _install(job: _Installer) -> int:
         if code := run_module("install", "infra", *where, *libraries):
             return code
         stacks = stacks_of(Path(folder), _kept_log(job, guard))
-    ending, changes = _apply(job, stacks)
-    if ending in (StackEnding.PREVIEWED, StackEnding.REFUSED):
-        return job.end(ending, changes, "Nothing was changed.")
+    ending, changes, why = _apply(job, stacks, guard if own else None)
+    if ending not in (StackEnding.DONE, StackEnding.UNCHANGED):
+        return job.end(ending, changes, why or "Nothing was changed.")
     return _show_locks(job, ending, changes)
 
 
@@ -211,11 +218,30 @@ def _failed_checks(service: Service, *, updates: bool) -> str:
         skipping = " ".join(f"--skip-check {shlex.quote(one)}" for one in needed)
         return f"The guard needs {and_list(needed)}: mend that. If doctor is wrong, add {skipping}"
     if risks:
-        tell(f"risks of the cluster: {and_list(risks)}. Mend them afterwards, under the guard.")
+        named = and_list([*dict.fromkeys(risks)])
+        tell(f"risks of the cluster: {named}. Mend them afterwards, under the guard.")
     messages, read = service.configuration.notifications, checks.get("subscriptions")
     if not (messages.email or messages.slack_secret or (read and read.state is CheckState.OK)):
         tell("nobody would get the guard's messages: set notifications.email or slack_secret")
     return ""
+
+
+def _lacking_permissions(service: Service) -> str:
+    from quorumshift.install.permissions import NAME, denied_actions
+    from quorumshift.install.policies import CLOUDFORMATION, INSTALL, Policies
+
+    if NAME in (service.options.skip_check or ()):
+        return ""
+    caller = service.client("sts").get_caller_identity()["Arn"]
+    policies = Policies(service.configuration, service.account.arn("", ""))
+    if not (denied := denied_actions(service.client("iam"), caller, policies)):
+        return ""
+    role = service.configuration.environment.cloudformation_role
+    return (
+        f"IAM denies {and_list(denied)} to {role or 'you'}. `quorumshift policy "
+        f"{CLOUDFORMATION if role else INSTALL}` prints what it takes. If that is wrong, add "
+        f"--skip-check {NAME}"
+    )
 
 
 def _kept_log(job: _Installer, guard: Existing | None) -> str:
@@ -230,11 +256,20 @@ def _kept_log(job: _Installer, guard: Existing | None) -> str:
     return name if any(one["logGroupName"] == name for one in found) else ""
 
 
-def _apply(job: _Installer, stacks: Sequence[Stack]) -> tuple[StackEnding, list[ResourceChange]]:
-    """Prepare all stacks, ask once, and change them in their order. The bucket keeps what the
-    stacks use, and after a failed update the packages of both versions."""
+def _apply(
+    job: _Installer, stacks: Sequence[Stack], guard: Existing | None
+) -> tuple[StackEnding, list[ResourceChange], str]:
+    """Prepare all stacks, ask once, and change them in their order. ``guard``: the stack, if this
+    is an update. Also returns why that was undone. The bucket keeps what the stacks use, and after
+    a failed update the packages of both versions."""
+    from quorumshift.adapters.clock import SystemClock
+    from quorumshift.cli.commands.overrule import overruler
+    from quorumshift.install import reach
     from quorumshift.install.changes import StackEnding
     from quorumshift.install.stacks import StackFailed
+
+    def look() -> ClusterObservation:
+        return job.service.observe.look(None).cluster
 
     before = job.bucket.keys()
     with contextlib.ExitStack() as opened:
@@ -243,7 +278,12 @@ def _apply(job: _Installer, stacks: Sequence[Stack]) -> tuple[StackEnding, list[
         changes = [change for one in prepared for change in one.changes]
         if ending := job.declined(changes) if prepared else StackEnding.UNCHANGED:
             job.bucket.keep_only(before)
-            return ending, changes
+            return ending, changes, ""
+        answering = reach.reached(look) if guard and not job.options.force else set()
+        updated = (job.find(one.stack.name) for one in prepared if answering)
+        earlier = [job.stacks.as_it_is(one) for one in updated if one]
+        if not guard:  # an `uninstall` may have been interrupted
+            overruler(job.service).forget()
         try:
             for one in prepared:
                 job.stacks.apply(one)
@@ -254,8 +294,16 @@ def _apply(job: _Installer, stacks: Sequence[Stack]) -> tuple[StackEnding, list[
         except KeyboardInterrupt:
             tell("CloudFormation goes on; run `quorumshift install` again to see how it ends")
             raise
+    if why := answering and reach.why_unreached(look, answering, SystemClock()):
+        tell(f"{why}; undoing the update")
+        for stack in reversed(earlier):
+            with job.stacks.prepared(stack, job.find(stack.name)) as back:
+                if back:
+                    job.stacks.apply(back)
+        then = "Check raft.port, raft.secret and [adopt]. To keep it anyway, add --force."
+        return StackEnding.UNDONE, changes, f"The update was undone: {why}. {then}"
     job.bucket.keep_only([key for one in stacks for key in one.objects])
-    return StackEnding.DONE, changes
+    return StackEnding.DONE, changes, ""
 
 
 def _show_locks(job: _Installer, ending: StackEnding, changes: Sequence[ResourceChange]) -> int:
@@ -290,6 +338,7 @@ def _show_locks(job: _Installer, ending: StackEnding, changes: Sequence[Resource
 
 
 def _uninstall(job: _Installer) -> int:
+    from quorumshift.cli.commands.overrule import overruler
     from quorumshift.install.changes import StackEnding
 
     if (guard := job.find(job.guard)) is None:
@@ -303,9 +352,11 @@ def _uninstall(job: _Installer) -> int:
         return job.end(ending, changes, "Nothing was changed.")
     if why := why or job.service.views.why_needed():
         return job.end(StackEnding.REFUSED, (), why)
-    tell("AWS may take 45 minutes to delete functions in a VPC. The locks go after the functions.")
+    tell(overruler(job.service).unlock_for_removal(somebody()))
+    tell("AWS may take 45 minutes to delete the network interfaces of functions in a VPC.")
     kept = job.stacks.delete(guard)
     job.bucket.keep_only(None)
+    overruler(job.service).forget()
     text = "Removed. No lock of the guard is left, and nothing guards the next deployment."
     if kept:
         text += f" Kept: {', '.join(kept)}."

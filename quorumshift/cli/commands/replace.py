@@ -198,7 +198,7 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
 def _task_of(options: argparse.Namespace, seen: ClusterObservation, tasks: Tasks) -> str | None:
     """The task that the operator named, also as ``SERVICE`` or ``SERVICE/ID``; ``None``: the node
     has none. Raises ``InvalidRequest``."""
-    from quorumshift.report.nodes import is_named
+    from quorumshift.domain.cluster.naming import is_named
 
     name, _, start = options.node.partition("/")
     named = [task for task in tasks.get(name, ()) if not start or is_named(task, start)]
@@ -209,8 +209,8 @@ def _task_of(options: argparse.Namespace, seen: ClusterObservation, tasks: Tasks
 
 def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Namespace) -> bool:
     """Whether the operator has named the node that is being replaced. Its task may have ended."""
+    from quorumshift.domain.cluster.naming import is_named
     from quorumshift.domain.cluster.replacement import task_id
-    from quorumshift.report.nodes import is_named
 
     if options.node == found.task or is_named(found.task, options.node):
         return True
@@ -230,8 +230,9 @@ def _begin(service: Service, found: Replacement) -> None:
 
 def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
     """Find the node that the operator named. Raises ``InvalidRequest``."""
+    from quorumshift.domain.cluster.naming import is_named
     from quorumshift.domain.cluster.replacement import task_id
-    from quorumshift.report.nodes import Nodes, is_named
+    from quorumshift.report.nodes import Nodes
 
     text = options.node
     for node in seen.nodes:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import sys
 import time
 from collections.abc import Sequence
@@ -273,8 +274,7 @@ def _report(service: Service, options: argparse.Namespace) -> int:
     model = read_page_model(service.executions, service.handover_histories, execution.id, policy)
     document = model.whole(execution, time.time())
     if document["tasks"] and not options.share:
-        revision = str(table(model.document, "revision").get("to") or "")
-        document["tasks"] = _with_logs(service, revision, document["tasks"])
+        document["tasks"] = _with_logs(service, document["tasks"])
     if options.share:
         document = shared(document)
     file = options.file or Path(f"{document['execution']}.html")
@@ -287,15 +287,18 @@ def _report(service: Service, options: argparse.Namespace) -> int:
     return ExitCode.OK
 
 
-def _with_logs(
-    service: Service, revision: str, tasks: list[dict[str, Any]]
-) -> list[dict[str, Any]]:
-    """Attach the log to each task of this revision. An unreadable log does not fail the report."""
+def _with_logs(service: Service, tasks: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Attach to each task the log that its own revision names. An unreadable log does not fail the
+    report."""
     from quorumshift.adapters.aws.account import readable_errors
 
-    try:
-        with readable_errors(service.names):
-            logs = service.task_logs(revision)
-            return [{**one, "log": logs.last(one["task"])} for one in tasks]
-    except QuorumshiftError as error:
-        return [{**one, "log": f"(its log could not be read: {error})"} for one in tasks]
+    logs = functools.cache(service.task_logs)
+
+    def log_of(task: dict[str, Any]) -> str:
+        try:
+            with readable_errors(service.names):
+                return logs(task["revision"]).last(task["task"])
+        except QuorumshiftError as error:
+            return f"(its log could not be read: {error})"
+
+    return [{**one, "log": log_of(one)} for one in tasks]

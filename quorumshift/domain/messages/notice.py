@@ -1,13 +1,13 @@
 """The notifications that the operator gets.
 
 All have one layout: the subject, the facts of the request, what happened, the evidence, the next
-commands, and a link to the console.
+commands, and a link to the console. A guard's begin with what happened, and name the runbook.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS as LONGEST_REPLACEMENT
@@ -19,8 +19,10 @@ from quorumshift.domain.execution_state import (
     ExecutionRef,
     Verification,
 )
+from quorumshift.domain.messages import guard
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, command
+from quorumshift.domain.messages.guard import GuardSender, Sender, without_quorum
 from quorumshift.domain.text import one_line, page, pass_or_fail
 
 _LONGEST_SUBJECT = 99
@@ -46,7 +48,7 @@ class Notification:
 
 
 def compose(
-    service: str,
+    service: Sender,
     happened: str,
     state: DeployState,
     text: str,
@@ -55,23 +57,25 @@ def compose(
     *,
     link: str = "",
     without: Collection[str] = (),
+    section: str = "",
 ) -> Notification:
     """Lay out a notification.
 
     ``happened``, ``error``: a few words and the error name, for the subject. ``text``: what
     happened, in sentences. ``link``: a page of the console; by default the execution's.
-    ``without``: the facts to leave out.
+    ``without``: the facts to leave out. ``section``: of the runbook.
     """
     link = link or execution_page(state.execution.id)
     subject = f"{service}: {happened}" + (f" ({error})" if error else "")
-    parts = [
-        [subject],
-        _facts(state, without),
-        [text],
-        _evidence(state),
-        ["Commands:", *(f"  {each.line:<40}  {each.does}" for each in commands)],
-        [f"Console: {link}"] if link else [],
-    ]
+    facts, commands, links = _facts(state, without), [*commands], [f"Console: {link}"] * bool(link)
+    parts = [[subject], facts, [text]]
+    if isinstance(service, GuardSender):
+        whose = [f"{'guard:':<13}{service.name}", f"{'ECS cluster:':<13}{service.cluster}"]
+        parts = [*service.opening(text, commands[0].line), whose + facts]
+        commands = [replace(one, line=service.pasteable(one.line)) for one in commands]
+        links += [f"Runbook: quorumshift manual runbook#{section}"] * bool(section)
+    listed = (f"  {each.line:<40}  {each.does}" for each in commands)
+    parts += [_evidence(state), ["Commands:", *listed], links]
     message = "\n\n".join("\n".join(lines) for lines in parts if lines)
     return Notification(subject_line(subject), page(message) + "\n")
 
@@ -94,7 +98,7 @@ def _width(text: str) -> int:
 
 
 def approval_wanted(
-    service: str, deployment: str, found: str, test_url: str, link: str
+    service: Sender, deployment: str, found: str, test_url: str, link: str
 ) -> Notification:
     """Ask the operator to approve the traffic shift. ``found``: the result of the hook's checks.
     ``link``: the service's dashboard."""
@@ -106,7 +110,7 @@ def approval_wanted(
 
 
 def handover_approval_wanted(
-    service: str, deployment: str, link: str, *, final: bool
+    service: Sender, deployment: str, link: str, *, final: bool
 ) -> Notification:
     """Ask the operator to approve the handover. ``final``: it cannot be undone."""
     text = (
@@ -131,13 +135,13 @@ def answers_to(deployment: str, pause: Pause, approved: str, rejected: str) -> t
 
 
 def _asks(
-    service: str, deployment: str, pause: Pause, title: str, text: str, link: str
+    service: Sender, deployment: str, pause: Pause, title: str, text: str, link: str
 ) -> Notification:
     commands = answers_to(deployment, pause, pause.then, "roll it back")
     return compose(service, title, _about(deployment), text, commands, link=link)
 
 
-def resumed(service: str, deployment: str, handover: str) -> Notification:
+def resumed(service: Sender, deployment: str, handover: str) -> Notification:
     """Report that a stopped handover was resumed. ``handover``: the ARN of its execution."""
     text = (
         "Somebody stopped the handover's execution. It was resumed once, because a half-finished "
@@ -149,7 +153,7 @@ def resumed(service: str, deployment: str, handover: str) -> Notification:
     return compose(service, "handover resumed", _about(deployment, handover), text, commands)
 
 
-def unreconciled(service: str, reason: str) -> Notification:
+def unreconciled(service: Sender, reason: str) -> Notification:
     """Report a problem of the cluster between deployments that quorumshift cannot repair."""
     why = reason.rstrip(". ")
     text = (
@@ -157,19 +161,27 @@ def unreconciled(service: str, reason: str) -> Notification:
         "Until it is healthy again, it may tolerate fewer failures than it should, and a "
         "deployment may be refused."
     )
-    return compose(service, "the Raft cluster is not healthy", _about(), text, (PLAN, STATUS))
+    title = "the Raft cluster is not healthy"
+    return compose(service, title, _about(), text, (PLAN, STATUS), section=guard.NODE_DOWN)
 
 
-def health_changed(service: str, text: str, advice: str = "", *, well: bool) -> Notification:
+def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) -> Notification:
     """Report that the cluster tolerates more or fewer failures than by the last message.
     ``advice``: what to do, as a clause."""
     title = f"the Raft cluster is {'healthy again' if well else 'not healthy'}"
     usual = " Read the log of the node that is down, and bring it back or replace it."
     then = "" if well else f" Next: {advice}." if advice else usual
-    return compose(service, title, _about(), text + then, (STATUS, PLAN))
+    return compose(
+        service,
+        title,
+        _about(),
+        text + then,
+        (STATUS, PLAN),
+        section="" if well else guard.NODE_DOWN,
+    )
 
 
-def failed_late(service: str, deployment: str, text: str, *, final: bool) -> Notification:
+def failed_late(service: Sender, deployment: str, text: str, *, final: bool) -> Notification:
     """Report that a voter has failed just after its deployment. ``text``: what has happened.
     ``final``: that deployment was irreversible."""
     back = Command("quorumshift rollback", "go back to the version before; that node goes first")
@@ -179,9 +191,8 @@ def failed_late(service: str, deployment: str, text: str, *, final: bool) -> Not
         f"cause, its other nodes will follow. {then}, unless you know of another cause."
     )
     commands = (STATUS,) if final else (back, STATUS)
-    return compose(
-        service, "a voter of the new version has failed", _about(deployment), text, commands
-    )
+    title = "a voter of the new version has failed"
+    return compose(service, title, _about(deployment), text, commands, section=guard.NODE_DOWN)
 
 
 def replacement_given_up(seen: ClusterObservation) -> str:
@@ -193,29 +204,30 @@ def replacement_given_up(seen: ClusterObservation) -> str:
     )
 
 
-def no_cluster(service: str, happened: str, reason: str) -> Notification:
+def no_cluster(service: Sender, happened: str, reason: str) -> Notification:
     """Report that the Raft cluster cannot be bootstrapped, or has lost all its members."""
     text = f"{service} has no working Raft cluster, so nobody can read or write. {reason}"
-    return compose(service, happened, _about(), text, (_RECOVER, STATUS))
+    return _without_quorum(service, happened, text)
 
 
-def kept(service: str, actions: Iterable[str]) -> Notification:
+def kept(service: Sender, actions: Iterable[str]) -> Notification:
     """Report what the periodic reconciler did in place of an execution."""
     return compose(service, "cleaned up", _about(), " ".join(actions), (STATUS, PLAN))
 
 
-def not_guarded(service: str, gaps: Iterable[str]) -> Notification:
+def not_guarded(service: Sender, gaps: Iterable[str]) -> Notification:
     """Report that quorumshift cannot protect the quorum. ``gaps``: each cause with its remedy."""
     text = "\n\n".join(gaps)
-    return compose(service, "the quorum is not guarded", _about(), text, (STATUS, DOCTOR))
+    title = "the quorum is not guarded"
+    return compose(service, title, _about(), text, (STATUS, DOCTOR), section=guard.BROKEN)
 
 
-def nodes_due(service: str, text: str) -> Notification:
+def nodes_due(service: Sender, text: str) -> Notification:
     """Report that voters are due, and why they are not replaced now."""
     return compose(service, "voters must be replaced", _about(), text, (STATUS,))
 
 
-def cleaned_up(service: str, execution: str, now: str) -> Notification:
+def cleaned_up(service: Sender, execution: str, now: str) -> Notification:
     """Report that the watchdog cleaned up after a failed execution. ``now``: the new state."""
     text = (
         "The execution failed, as reported earlier, and could not clean up. The watchdog has done "
@@ -224,7 +236,7 @@ def cleaned_up(service: str, execution: str, now: str) -> Notification:
     return compose(service, "cleaned up", _about(execution=execution), text, (STATUS, PLAN))
 
 
-def still_waiting(service: str, deployment: str, reason: str) -> Notification:
+def still_waiting(service: Sender, deployment: str, reason: str) -> Notification:
     """Report that a reverse handover is blocked."""
     text = (
         f"The votes of {service} should go back to the old tasks, but nothing has moved for a "
@@ -235,7 +247,7 @@ def still_waiting(service: str, deployment: str, reason: str) -> Notification:
     return compose(service, title, _about(deployment), text, (PLAN, STATUS))
 
 
-def quorum_lost(service: str, lost: LostQuorum) -> Notification:
+def quorum_lost(service: Sender, lost: LostQuorum) -> Notification:
     """Report that the quorum was lost between deployments, and has not come back."""
     answer = "answers" if len(lost.answering) == 1 else "answer"
     text = (
@@ -249,8 +261,12 @@ def quorum_lost(service: str, lost: LostQuorum) -> Notification:
             " The quorum comes back by itself if enough of the unreachable voters answer again: "
             "find out why they do not."
         )
-    title = "the Raft cluster has lost its quorum"
-    return compose(service, title, _about(), text, (_RECOVER, STATUS))
+    return _without_quorum(service, "the Raft cluster has lost its quorum", text)
+
+
+def _without_quorum(service: Sender, title: str, text: str) -> Notification:
+    sender, commands = without_quorum(service), (_RECOVER, STATUS)
+    return compose(sender, title, _about(), text, commands, section=guard.QUORUM_LOST)
 
 
 def voter_lines(lost: LostQuorum) -> Iterator[str]:

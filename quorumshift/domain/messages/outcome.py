@@ -25,6 +25,7 @@ from quorumshift.domain.messages.failure import (
     Failure,
     first_command,
 )
+from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import (
     CHECK_BY_HAND,
     Notification,
@@ -97,7 +98,7 @@ class Messages:
     """What an execution of ``service`` reports, in the words of blue/green. An engine may supply
     a subclass."""
 
-    service: str
+    service: Sender
     poll_class: ClassVar[type[DeploymentObservation]] = DeploymentObservation
     how_to_check: ClassVar[str] = CHECK_BY_HAND
     after_rejection: ClassVar[str] = "it is rolled back"

@@ -11,6 +11,7 @@ from quorumshift.engines.base import Context, Engine
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+    from quorumshift.config.settings import Settings
     from quorumshift.function_specs import EngineFunctions
     from quorumshift.guard.commands import FleetReader
     from quorumshift.guard.fleet import Fleet
@@ -70,10 +71,10 @@ class Rolling(Engine):
             locate=lambda task: instances.address(task, settings.raft_port),
         )
 
-    def messages(self, service: str) -> GuardMessages:
-        from quorumshift.guard.views.messages import GuardMessages
+    def messages(self, settings: Settings) -> GuardMessages:
+        from quorumshift.guard.views.messages import GuardMessages, sender_of
 
-        return GuardMessages(service)
+        return GuardMessages(sender_of(settings))
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
         from quorumshift.guard.fleet import NamedMembers

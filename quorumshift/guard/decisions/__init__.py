@@ -13,5 +13,5 @@ A deployment, its rollback, a hold, ``replace``, a scale-in and the periodic rec
 ``life`` also says what follows from every other of the ``events``, such as a request or a stop. It
 changes the ``state``, which has the ``record`` of the newest deployment, the good ``versions``, and
 the ``watch`` after a deployment. ``services`` describes ECS's side, ``memory`` what one poll
-passes to the next, and ``identity`` which cluster is guarded.
+passes to the next, ``identity`` which cluster is guarded, and ``labels`` what the nodes are called.
 """

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
+from quorumshift.domain.cluster.naming import short_ids
 from quorumshift.domain.cluster.observation import Node, quorum
-from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.handover.locks import is_ours
@@ -53,10 +53,8 @@ def before_all(seen: Observation, limits: Limits) -> str:
         return _recovery(lost, limits)
     if limits.managed and is_down(seen, limits):
         return _BLIND
-    if not (found and found.waiting):  # to go back would not help the old nodes
-        return (
-            _without_command(found, seen) if found and found.of_old_nodes and on_hold(seen) else ""
-        )
+    if not (found and found.waiting):
+        return if_held(seen, limits) if on_hold(seen) else ""
     if _outlasts_rollback(found, seen):
         return _without_command(found, seen)
     if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:
@@ -65,6 +63,12 @@ def before_all(seen: Observation, limits: Limits) -> str:
         f"if the deployment that waits is the fix, run `quorumshift unlock "
         f"{' '.join(found.waiting)}`; it shows what may be lost, and asks"
     )
+
+
+def if_held(seen: Observation, limits: Limits) -> str:
+    """Return what replaces the end of a hold as advice: to go back does not help old nodes."""
+    found = outage_of(seen, limits)
+    return _without_command(found, seen) if found and found.of_old_nodes else ""
 
 
 def _outlasts_rollback(found: Outage, seen: Observation) -> bool:
@@ -195,5 +199,5 @@ def _marked(seen: Observation) -> tuple[ServiceTasks, ...]:
 
 def _name(node: Node, seen: Observation) -> str:
     if len(seen.tasks) == 1:
-        return task_id(node.task)
+        return short_ids({*seen.tasks[0].tasks})[str(node.task)]
     return next(one.name for one in seen.tasks if node.task in one.tasks)

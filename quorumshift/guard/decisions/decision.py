@@ -15,15 +15,14 @@ from quorumshift.domain.deployment.poll import (
 from quorumshift.domain.deployment.progress import (
     DeploymentStage,
     EndedBy,
-    StageStatus,
     answers_that_count,
 )
 from quorumshift.domain.handover.locks import is_ours
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions import baking, copies, drains, life, verdict
-from quorumshift.guard.decisions.advice import before_all, is_down, outage_of
+from quorumshift.guard.decisions import baking, copies, drains, labels, life, verdict
+from quorumshift.guard.decisions.advice import before_all, if_held, is_down, outage_of
 from quorumshift.guard.decisions.events import Completed, Observed
 from quorumshift.guard.decisions.memory import (
     MOST_ITEMS,
@@ -106,8 +105,10 @@ class _Decider:
             verdict=seen.facts.verdict,
             health=seen.health,
             advice=before_all(seen, limits),
+            if_held=if_held(seen, limits),
             healthy=tuple(str(node.task) for node in seen.facts.health.healthy),
             unseen="",
+            labels=labels.labels_of(seen, last.labels) if last.deployment.id else {},
             meaning=WAIT,
             memory=verdict.remember_cluster(last, seen),
         )
@@ -438,13 +439,9 @@ class _Decider:
 
     def _stages(self, record: Record) -> tuple[DeploymentStage, ...]:
         """A stage for each node."""
-        memory = self.poll.memory
-        bakes = memory.bake and not memory.bake.done and Rule.BAKING not in self.skips
-        done = len(memory.checked) - bool(bakes)
-        total = max(done, sum(one.desired for one in self.seen.tasks if one.name in record.targets))
-        running = StageStatus.FAILED if memory.fault else StageStatus.RUNNING
-        statuses = [*[StageStatus.DONE] * done, running, *[StageStatus.PENDING] * total][:total]
-        return tuple(DeploymentStage(f"Node {n}", one) for n, one in enumerate(statuses, 1))
+        bake = self.poll.memory.bake
+        baking = bake.task if bake and not bake.done and Rule.BAKING not in self.skips else ""
+        return labels.stages(self.seen, record, self.poll, baking)
 
     def _finds_stragglers(self, record: Record) -> bool:
         """A tool may update its services one after the other. If it deploys a fix instead, it will

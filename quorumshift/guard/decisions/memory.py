@@ -109,12 +109,29 @@ class Observation:
 
 @dataclass(frozen=True, slots=True)
 class DoneStep:
-    """A step that Raft or ECS accepted."""
+    """A step that Raft or ECS accepted. ``node``: its node's name then."""
 
     at: float
     kind: StepKind
     address: str
     reason: str
+    node: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Label:
+    """A node for the views. ``task``: the start of its id. ``revision``: ``family:number``.
+    ``new``: it has the version that is being judged."""
+
+    name: str
+    task: str = ""
+    revision: str = ""
+    new: bool = False
+
+    @property
+    def node(self) -> str:
+        """The name without the task that tells two of one service apart."""
+        return self.name.partition("/")[0]
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,6 +263,12 @@ class Poll(NodeByNodeObservation):
     """The tasks of the healthy voters."""
     advice: str = ""
     """What the operator must do before all else, as a clause."""
+    if_held: str = ""
+    """The same if a bad version is held now."""
+    labels: Mapping[str, Label] = field(default_factory=dict)
+    """Of each node by its address, and of each failed task by its ARN."""
+    blamed: tuple[str, ...] = ()
+    """The nodes whose new tasks are why the version is bad."""
     cache: Cache | None = None
 
     @classmethod

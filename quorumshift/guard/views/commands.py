@@ -198,7 +198,8 @@ class GuardViews(Views):
             return Order(refusals=[verdict.sentence])
         if verdict.decision is Decision.WAIT:
             return Order(waits=[f"waited for: {verdict.sentence}"])
-        prospect = predict(service, state, service.settings.ecs_services)
+        bakes = not (request.goes_back or request.as_served)  # which moves the leadership
+        prospect = predict(service, state, service.settings.ecs_services, bakes=bakes)
         if not prospect.safe:
             return Order(refusals=[f"not all nodes can be replaced: {prospect.plan.sentence}"])
         return Order(f"{plan.summary(prospect)}; `quorumshift plan` shows each step")

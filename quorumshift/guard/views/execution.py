@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
+from functools import cached_property
 from typing import Any
 
+from quorumshift.domain.cluster.naming import named
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import Pause
@@ -20,6 +22,7 @@ from quorumshift.report.reading import (
     last_poll,
     phase,
     rollout,
+    short,
     stages,
     steps,
     waits_for,
@@ -55,8 +58,35 @@ class GuardView(View):
     def _is_at(self, pause: Pause) -> bool:
         return bool(waits_for(self.document))
 
-    def new_task(self, name: str) -> str:
-        return f"{name}, a new task,"
+    @cached_property
+    def _labels(self) -> Document:
+        """Of the latest poll, and of those tasks that only the deployment's polls knew."""
+        polls = (
+            table(self.document, "observation"),
+            table(table(self.document, "rollback"), "poll"),
+        )
+        return {key: one for poll in polls for key, one in table(poll, "labels").items()}
+
+    def new_task(self, arn: str) -> str:
+        label = table(self._labels, arn)
+        if label.get("name", "") == label.get("task", ""):
+            return f"{label.get('name') or short(arn)}, a new task,"
+        return f"a new task of {label['name']}"
+
+    def named(self, text: str) -> str:
+        return named(
+            text, {at: str(table(self._labels, at).get("name", at)) for at in self._labels}
+        )
+
+    def failed_task(self, arn: str) -> dict[str, str]:
+        label = table(self._labels, arn)
+        known = {"node": label.get("name"), "revision": label.get("revision")}
+        return super().failed_task(arn) | {key: str(one) for key, one in known.items() if one}
+
+    def label(self, address: str, number: str) -> dict[str, Any]:
+        """An earlier release has stored no labels."""
+        known = table(self._labels, address)
+        return {"name": address, "new": number.startswith("g"), **known}
 
     def expects(self, verdict: Document) -> bool:
         return True  # it stops voters on purpose
@@ -87,18 +117,26 @@ class GuardView(View):
         began = table(table(self.document, "observation"), "memory").get("began", asked_at)
         return began + table(self.document, "timing").get("deadlineSeconds", 0)
 
-    def frame(self, names: Nodes | None) -> dict[str, Any]:
-        """The steps that are done, and where the deployment turned back."""
+    def frame(self) -> dict[str, Any]:
+        """The bake, the verdict, the steps that are done, and where the deployment turned back."""
         headings = {colour: word.capitalize() for colour, word in self.sides().items()}
-        if not (done := steps(self.document)):
-            return {"sides": headings}
-        name = names.name_or_address if names else str
-        forward = sum(not step["back"] for step in done)
-        why = table(table(self.document, "observation"), "meaning").get("cause") or ""
-        return {
+        meaning = table(table(self.document, "observation"), "meaning")
+        verdict = {"wait": "", "succeeded": "good"}.get(meaning.get("decision", "wait"))
+        found = {
             "sides": headings,
+            "bakes": last_poll(self.document).get("phase") == Phase.BAKING,
+            "verdict": str(meaning.get("error") or "bad") if verdict is None else verdict,
+        }
+        if not (done := steps(self.document)):
+            return found
+        forward = sum(not step["back"] for step in done)
+        why = meaning.get("cause") or ""
+        return found | {
             "steps": [
-                {"step": f"{step['kind']} {name(step['address'])}", "why": step["reason"]}
+                {
+                    "step": f"{step['kind']} {step.get('node') or step['address']}",
+                    "why": step["reason"],
+                }
                 for step in done
             ],
             "votes": {"done": len(done)},

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, cast
 
 from quorumshift.cli.service import Cluster, Service
+from quorumshift.domain.cluster.naming import stable_names
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed
@@ -19,7 +20,7 @@ from quorumshift.guard.fitness import limits_of
 from quorumshift.guard.views.plan import outdating, preview_nodes
 from quorumshift.ports.deployments import NodeByNode
 from quorumshift.report.forecast import PlanPreview
-from quorumshift.report.nodes import NodeRow, stable_names
+from quorumshift.report.nodes import NodeRow
 from quorumshift.report.reading import short
 
 if TYPE_CHECKING:

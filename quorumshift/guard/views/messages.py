@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from typing import Any
 
+from quorumshift.config.settings import Settings
+from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.approval import TRAFFIC, Pause
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState
+from quorumshift.domain.messages import guard
 from quorumshift.domain.messages.failure import STATUS, Command, Failure
+from quorumshift.domain.messages.guard import GuardSender, without_quorum
 from quorumshift.domain.messages.notice import (
     WATCH,
     Notification,
@@ -18,10 +23,31 @@ from quorumshift.domain.messages.notice import (
 )
 from quorumshift.domain.messages.outcome import Messages, Outcome, caught
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.memory import NodeByNodeObservation
+from quorumshift.guard.decisions.labels import labels_of, names_of
+from quorumshift.guard.decisions.memory import NodeByNodeObservation, Observation
 from quorumshift.guard.decisions.outage import Outage
 from quorumshift.guard.decisions.services import Services
 from quorumshift.guard.decisions.unlocking import Unlock
+
+_NO_QUORUM = "the Raft cluster has lost its quorum"
+_SECTIONS = {
+    guard.ROLLED_BACK: ("rolling back", "rolled back", "held"),
+    guard.WAITS: ("waits for your approval", "waits for a node that loads", "paused", "takes long"),
+    guard.QUORUM_LOST: ("waits for nodes that are down", "nodes are down", _NO_QUORUM),
+    guard.HOTFIX: ("nodes are unlocked",),
+    guard.BROKEN: ("failed",),
+}
+"""Section of the runbook → the titles of its messages."""
+
+
+def sender_of(settings: Settings, seen: Observation | None = None) -> GuardSender:
+    """Return the guard as the sender of a message about what it has ``seen``."""
+    region = "".join(settings.deploy.split(":")[3:4])
+    sender = GuardSender(settings.dashboard or settings.service, settings.cluster, region)
+    if seen is None:
+        return sender
+    sender = sender.seeing(to_json(seen.facts.verdict.evidence), seen.health)
+    return replace(sender, names=names_of(labels_of(seen, {})))
 
 
 class GuardMessages(Messages):
@@ -62,9 +88,11 @@ class GuardMessages(Messages):
 
     def down(self, found: Outage, services: Services, advice: str) -> Notification:
         """Report an outage of static nodes."""
-        title = "the Raft cluster has lost its quorum" if found.leaderless else "nodes are down"
-        text = f"{found.text(services)} Next: {advice}."
-        return self._compose(title, DeployState(), text, (STATUS,))
+        title, text = "nodes are down", f"{found.text(services)} Next: {advice}."
+        if not found.leaderless:
+            return self._compose(title, DeployState(), text, (STATUS,))
+        told = replace(self, service=without_quorum(self.service))
+        return told._compose(_NO_QUORUM, DeployState(), text, (STATUS,))
 
     def held(self, state: DeployState, now: str, ways: str) -> Outcome:
         """Report a deployment that is left unfinished. ``now``: the state of the services.
@@ -112,9 +140,33 @@ class GuardMessages(Messages):
         commands: Iterable[Command],
         error: str = "",
     ) -> Notification:
+        sender, section = (
+            self.service,
+            next((s for s, its in _SECTIONS.items() if title in its), ""),
+        )
+        if isinstance(sender, GuardSender):
+            sender = sender.seeing(*_last_verdict(state.data))
+        if failed := section == guard.ROLLED_BACK and _failed_nodes(state.data):
+            title = f"{title}: {and_list(failed)} failed"
         if state.observation.checks is not None:
             state = replace(state, verification=None)  # nodes have stopped since it was made
-        return compose(self.service, title, state, text, commands, error, without=("traffic",))
+        return compose(
+            sender, title, state, text, commands, error, without=("traffic",), section=section
+        )
+
+
+def _last_verdict(data: Mapping[str, Any]) -> tuple[Mapping[str, Any], str]:
+    """The evidence of an execution's latest verdict on the cluster, and its poll's sentences."""
+    if final := table(table(table(data, "outcome"), "cluster"), "evidence"):
+        return final, ""
+    poll = table(table(data, "rollback"), "poll") or table(data, "observation")
+    verdict = table(poll, "verdict") or table(data, "verification")
+    return table(verdict, "evidence"), str(poll.get("health") or "")
+
+
+def _failed_nodes(data: Mapping[str, Any]) -> list[str]:
+    """Those whose new tasks are why the deployment has ended."""
+    return [str(one) for one in table(data, "observation").get("blamed") or ()]
 
 
 def _what_has_started(state: DeployState) -> str:

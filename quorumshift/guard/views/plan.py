@@ -11,6 +11,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import health_of
+from quorumshift.domain.cluster.naming import named, stable_names
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -364,7 +365,8 @@ def summary(prospect: PlanPreview) -> str:
     if not prospect.safe or not prospect.order:
         return ""
     several = len({turn.service for turn in prospect.order}) > 1
-    names = [f"{t.service} ({t.address})" if several else t.address for t in prospect.order]
+    ids = stable_names({node.address: node.task for node in prospect.observation.nodes}, {})
+    names = [turn.service if several else ids[turn.address] for turn in prospect.order]
     if prospect.observation.declared:
         return f"{', then '.join(names)}; each only while all others are ready"
     lowest = min(row.tolerance for row in prospect.plan.path)
@@ -379,9 +381,10 @@ def summary(prospect: PlanPreview) -> str:
 def as_text(prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: int) -> str:
     """Render the page. ``about``: which deployment is planned. ``rows``: see :func:`rows_of`."""
     found = prospect.plan
-    nodes = NamedNodes(prospect.observation, {row.address: row.name for row in as_shown(rows)})
+    names = {row.address: row.name for row in as_shown(rows)}
+    nodes = NamedNodes(prospect.observation, names)
     what = f"{step_text(found.step, nodes)}. " if found.step else ""
-    head = [about, f"{HEADS[found.decision]}: {what}{found.sentence}"]
+    head = [about, f"{HEADS[found.decision]}: {what}{named(found.sentence, names)}"]
     if not prospect.safe:
         head.append("No further lock would be released until that has changed.")
     if prospect.irreversible:

@@ -123,6 +123,7 @@ class PageModel(Timeline):
             "checks": found["checks"],
             "tasks": [
                 {"task": short(one["task"]), "reason": one["reason"]}
+                | view_of(self.document).failed_task(str(one["task"]))
                 for one in failures(self.document)
             ],
             "next": found["next"],

@@ -68,6 +68,7 @@ class SnapshotSeries:
     ``turns``: where the handover changed its goal: ``{"done", "goal", "why"}``.
     ``approval``: ``{"testUrl", "until"}`` while it waits for an approval; empty afterwards.
     ``sides``: in a rolling deployment, the heading of each colour's nodes.
+    ``bakes``, ``verdict``: in that too, whether a node bakes, and ``good`` or the error's name.
 
     A rolling deployment has no ``traffic``, and only those ``steps`` that are done.
     """
@@ -132,7 +133,7 @@ class SnapshotSeries:
         if told := alarms(document):
             found["alarms"] = [str(one["name"]) for one in told if one["ringing"]]
         found |= self._cluster_of(document)
-        return found | self._view.frame(self._names)
+        return found | self._view.frame()
 
     def _approval(self, event: Event) -> dict[str, Any]:
         """What the operator needs for an answer, while the deployment waits for one."""
@@ -158,7 +159,7 @@ class SnapshotSeries:
             return f"{who} waits for an approval before {then}: approve or reject it"
         running = next((str(one["name"]) for one in known if one["status"] == "running"), "")
         if waits := waits_for(document):
-            return f"{running} of {len(known)}: {waits}" if running else waits
+            return waits
         if running == _VOTES_MOVE and self._says:
             return self._says
         if running == _VOTES_MOVE and table(table(document, "observation"), "analysis").get(
@@ -193,12 +194,13 @@ class SnapshotSeries:
         self._looked = seen.at
         found = judged or to_json(assess(seen, self._policy).evidence)
         healthy, leader = set(texts(found, "healthy")), str(found.get("leader") or "")
+        labels = {
+            n.address: self._view.label(n.address, self._names[n.address]) for n in seen.nodes
+        }
         return {
-            "nodes": [
-                _node(node, self._names[node.address], seen, leader, healthy) for node in seen.nodes
-            ],
+            "nodes": [labels[n.address] | _node(n, seen, leader, healthy) for n in seen.nodes],
             "cluster": {
-                "leader": self._names[leader] if seen.node(leader) else None,
+                "leader": labels[leader]["name"] if leader in labels else None,
                 "term": found.get("term"),
                 "voters": len(seen.voters),
                 "healthy": len(healthy),
@@ -252,13 +254,10 @@ class SnapshotSeries:
         }
 
 
-def _node(
-    node: Node, name: str, seen: ClusterObservation, leader: str, healthy: set[str]
-) -> dict[str, Any]:
+def _node(node: Node, seen: ClusterObservation, leader: str, healthy: set[str]) -> dict[str, Any]:
     votes, leading = node.role is RaftRole.VOTER, seen.node(leader)
     follows = node.report and node.role is not RaftRole.NON_MEMBER and not seen.declared
     return {
-        "name": name,
         "address": node.address,
         "colour": node.colour.value,
         "zone": node.zone,

@@ -16,6 +16,8 @@ REACTS_SECONDS = 60.0
 _WAITS_SECONDS = 300.0
 """Until the next look, if there was nothing to do and the cluster is not well."""
 _GOOD_NEWS = ("started", "deployed", "takes long")
+_DEPLOY_AGAIN = ("(DeploymentActive)", "failed (Transient)")
+"""The subjects of the messages that advise it."""
 _OPTIONS = {
     "unlock": "--yes",
     "resume": "--yes --no-wait",
@@ -34,17 +36,16 @@ class Operator:
         self.typed: list[str] = []
         self.last = "no message came"
         self._next_look = self._told_at = 0.0
+        self._deployments = 0
         self._is_typing = self._was_refused = False
         self._told: tuple[object, str | None] = (None, None)
         publish = world.aws.operations["sns"]["publish"]
 
         def paged(**given: Any) -> Any:
             if not given["Subject"].partition(": ")[2].startswith(_GOOD_NEWS):
-                advice = re.search(r"Next: (.*?)\.(\s|$)", " ".join(given["Message"].split()))
-                is_command = advice and "deploy a fix" not in advice[1]
-                self._told = self._state(), command_in(advice[1]) if is_command else None
+                self._told = self._state(), _advised(given["Message"])
                 self._told_at = world.hub.now
-                self._was_refused |= "(DeploymentActive)" in given["Subject"]
+                self._was_refused |= given["Subject"].endswith(_DEPLOY_AGAIN)
                 self._look_after(REACTS_SECONDS)
             return publish(**given)
 
@@ -69,15 +70,18 @@ class Operator:
         if self._is_typing:
             self._look_after(REACTS_SECONDS)
             return
-        self._is_typing = True
-        acted = self._act()
-        self._is_typing = False
-        if acted or not self._world.is_whole():
-            self._look_after(REACTS_SECONDS if acted else _WAITS_SECONDS)
+        self._is_typing = acted = True
+        try:
+            acted = self._act()
+        finally:  # a fault may kill the command too
+            self._is_typing = False
+            if acted or not self._world.is_whole():
+                self._look_after(REACTS_SECONDS if acted else _WAITS_SECONDS)
 
     def _act(self) -> bool:
         """Returns whether to look again soon."""
         world = self._world
+        self._deployments = len(world.service.made)
         if (shown := self._type("status --output json")) is None:
             return True
         status = json.loads(shown)
@@ -110,14 +114,26 @@ class Operator:
         return any(f.api and f.at <= last and first <= f.at + f.seconds for f in world.schedule)
 
     def _type(self, line: str) -> str | None:
-        """Returns its output; ``None``: it has failed, which only a fault of AWS excuses."""
+        """Returns its output; ``None``: it has failed. That takes a fault of AWS, or a deployment
+        that somebody else has begun since ``status`` was typed."""
         world = self._world
         began, first = world.hub.now, len(world.calls.made)
         code, out, err = self._terminal.typed(line)
         struck = any(call.fault for call in world.calls.made[first:]) or self._was_out(began)
-        if code and not struck:
+        overtaken = "is under way" in err and len(world.service.made) > self._deployments
+        if code and not (struck or overtaken):
             world.watcher.say("refused", f"`{line}` has ended with {code}: {err[-400:]}")
         return None if code else out
+
+
+def _advised(message: str) -> str | None:
+    """The command of a message, as ``status`` would give it."""
+    advice = re.search(r"Next: (.*?)\.(\s|$)", " ".join(message.split()))
+    command = advice and "deploy a fix" not in advice[1] and command_in(advice[1])
+    if not command:
+        return None
+    assert " --guard " in command, command
+    return command.partition(" --guard ")[0]
 
 
 def _changes(command: str | None) -> bool:

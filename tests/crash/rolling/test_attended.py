@@ -91,6 +91,11 @@ BAD_DAYS = {
         3,
         "late@60 cut@0#3 bad:alarm@0",
     ),
+    "a version is held while the old nodes are down": (
+        "static,outside,older,stingy",
+        5,
+        "hang@0#4 bad:alarm@0",
+    ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 

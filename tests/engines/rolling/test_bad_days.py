@@ -41,7 +41,7 @@ def assert_quorum(at):
 
 
 def subjects(at):
-    return [subject.removeprefix("sample: ") for _, subject, _ in at.world.aws.messages]
+    return [subject.partition(": ")[2] for _, subject, _ in at.world.aws.messages]
 
 
 def voters(at, revision=""):

@@ -18,6 +18,7 @@ ON_EVERYTHING = {
     "cloudwatch:DescribeAlarms": "otherwise it tells nothing of composite alarms",
     "ecs:CreateTaskSet": "a task set has no id before, and AWS's own policies grant all",
     "ecs:RegisterTaskDefinition": "accounts are seen to refuse it for a family",
+    "kms:Decrypt": "the key of a secret is not known; a condition names the secret",
     "ecs:ListTasks": "its type is the container instance, which Fargate does not have",
     "ec2:AssignPrivateIpAddresses": "Lambda checks it for any network interface",
     "ec2:CreateNetworkInterface": "Lambda checks it for any network interface",

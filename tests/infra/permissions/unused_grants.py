@@ -14,6 +14,7 @@ from quorumshift.names import RECOVER
 from quorumshift.states import SAVE_SNAPSHOT
 from tests.sample import FUNCTIONS_OF
 
+_READS_SECRET = (*READ_SECRET, "kms:Decrypt")
 _LAMBDA = (
     "Lambda itself does this with the function's role; in a rehearsal, functions are processes"
 )
@@ -144,11 +145,11 @@ OWN: Mapping[str, Mapping[str, str]] = {
     },
     "MakeRoom": {
         **dict.fromkeys(_MAKES_ROOM, _REPLACES),
-        **dict.fromkeys(READ_SECRET, _DATABASE),
+        **dict.fromkeys(_READS_SECRET, _DATABASE),
     },
     "SaveSnapshot": {
         **dict.fromkeys(_SAVES, _SNAPSHOT),
-        **dict.fromkeys(READ_SECRET, _SNAPSHOT),
+        **dict.fromkeys(_READS_SECRET, _SNAPSHOT),
     },
     "PollDeployment": _LOCKS,
     "VerifyOutcome": {**_CLEANS_UP, **_LOCKS},
@@ -195,7 +196,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
     },
     "Recover": {
         **dict.fromkeys(_RECOVERS, _PERSON),
-        **dict.fromkeys(READ_SECRET, _DATABASE),
+        **dict.fromkeys(_READS_SECRET, _DATABASE),
     },
     "Reconcile": {
         **dict.fromkeys(("logs:CreateLogStream", "logs:PutLogEvents"), _NOTICE),
@@ -209,7 +210,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
         **_RESTORES,
         **dict.fromkeys(_CHANGES, _KEEPS),
         "logs:GetLogEvents": _HOOKED,
-        **dict.fromkeys(READ_SECRET, _DATABASE),
+        **dict.fromkeys(_READS_SECRET, _DATABASE),
         "sqs:SendMessage": _LETTERS,
     },
     "Watchdog": {

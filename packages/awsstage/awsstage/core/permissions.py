@@ -55,7 +55,7 @@ def denial(role: str, session: str, action: str, cluster: str = "") -> str:
     """
     effects = {
         effect
-        for policy in _policies(role)
+        for policy in policies_of(role)
         for effect, patterns, clusters in _statements(policy)
         if any(fnmatch.fnmatchcase(action.lower(), pattern) for pattern in patterns)
         and (not cluster or any(fnmatch.fnmatchcase(cluster, pattern) for pattern in clusters))
@@ -67,7 +67,7 @@ def denial(role: str, session: str, action: str, cluster: str = "") -> str:
     return f"User: {who} is not authorized to perform: {action}, {why} its role's policies"
 
 
-def _policies(role: str) -> list[str]:
+def policies_of(role: str) -> list[str]:
     """The role's own policies and those attached to it, as JSON (what CloudFormation makes, moto
     keeps as objects); none for a role that is not there."""
     from moto.iam.models import iam_backends
@@ -90,19 +90,20 @@ def _policies(role: str) -> list[str]:
 def _statements(policy: str) -> tuple[tuple[str, tuple[str, ...], tuple[str, ...]], ...]:
     """Of each statement: effect, lower-case patterns of the actions, patterns of the clusters."""
     found = []
-    for statement in _listed(json.loads(policy)["Statement"]):
+    for statement in listed(json.loads(policy)["Statement"]):
         if "Action" not in statement:
             raise NotStaged(f"a statement without Action: {json.dumps(statement)[:200]}")
-        actions = tuple(each.lower() for each in _listed(statement["Action"]))
+        actions = tuple(each.lower() for each in listed(statement["Action"]))
         conditions = statement.get("Condition", {})
         clusters = tuple(
             pattern
             for operator in _MATCHING
-            for pattern in _listed(conditions.get(operator, {}).get("ecs:cluster", []))
+            for pattern in listed(conditions.get(operator, {}).get("ecs:cluster", []))
         )
         found.append((statement["Effect"], actions, clusters or ("*",)))
     return tuple(found)
 
 
-def _listed(value: Any) -> list[Any]:
+def listed(value: Any) -> list[Any]:
+    """An element of a policy as a list; it may be written as its one item."""
     return value if isinstance(value, list) else [value]

@@ -7,7 +7,7 @@ import os
 import signal
 import time
 import uuid
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from email.utils import format_datetime
 from typing import Any
@@ -23,11 +23,13 @@ from awsstage.ecs.tasks.record import (
     FAILED_TO_START,
     INFRASTRUCTURE_HEALTH,
     SPOT_INTERRUPTION,
+    STOPPED,
     Instance,
     TaskRecord,
     now,
 )
 from awsstage.eventbridge.events import emit
+from awsstage.vpc.network import Interface
 
 
 class EcsEngine(Scheduler):
@@ -38,6 +40,12 @@ class EcsEngine(Scheduler):
         (self.world.directory / "tasks").mkdir(exist_ok=True)
         Responses.scheduler = self
         urls.url_paths["{0}/$"] = Responses.dispatch  # ty: ignore[invalid-assignment] # as moto does
+
+    def interfaces(self) -> Iterator[tuple[str, Interface]]:
+        """The address of each task that has not stopped, and where it is in the VPC."""
+        for task in self.tasks():
+            if task.last_status != STOPPED and task.groups:
+                yield task.address, Interface(task.place.subnet, task.groups)
 
     def kill(self, task_arn: str, how: signal.Signals = signal.SIGKILL) -> None:
         """Send a signal to the task's process, as a crash would. Raises ``LookupError``."""

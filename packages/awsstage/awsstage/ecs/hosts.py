@@ -77,7 +77,7 @@ class Hosts:
             cluster=cluster, instanceIdentityDocument=identity
         )["containerInstance"]["containerInstanceArn"]
         place = Place(subnet, made["Placement"]["AvailabilityZone"])
-        return Instance(arn, made["InstanceId"], cluster, address, place)
+        return Instance(arn, made["InstanceId"], cluster, address, place, (*groups,))
 
     def remove(self, instance: Instance) -> None:
         """It has been terminated."""

@@ -358,6 +358,7 @@ class Service:
         task.instance, task.ports = instance, hosts.bind(definition)
         task.bridged = task.address if mode == BRIDGE else ""
         task.address = task.address if mode == AWSVPC else instance.address
+        task.groups = task.groups if mode == AWSVPC else instance.groups
         return task
 
     def _on_fargate(self, task_set: TaskSet) -> TaskRecord | None:
@@ -378,6 +379,7 @@ class Service:
     def _record(self, task_set: TaskSet, provider: str, place: Place) -> TaskRecord:
         number = self._fargate.next()
         self.started += 1
+        network = (task_set.network or {}).get("awsvpcConfiguration", {})
         return TaskRecord(
             arn=f"arn:aws:ecs:{REGION}:{ACCOUNT}:task/{self.cluster}/{uuid.uuid4().hex}",
             cluster_arn=self.record.cluster_arn,
@@ -389,6 +391,7 @@ class Service:
             address=self._world.block.task(number),
             provider=provider,
             place=place,
+            groups=tuple(network.get("securityGroups") or ()),
             initial_count=self.initial_count,
             digests={} if self.has_task_sets else task_set.digests,
         )

@@ -34,6 +34,7 @@ from awsstage.lambdas.environment import (
     identity,
 )
 from awsstage.lambdas.queue import AsyncQueue
+from awsstage.vpc.network import NetworkEngine
 
 Around = Callable[[Any, Callable[[], Outcome]], Outcome]
 """Stands around an invocation, given its event and what does it."""
@@ -51,8 +52,9 @@ class LambdaEngine:
     (:mod:`awsstage.lambdas.engine`).
     """
 
-    def __init__(self, world: World, calls: Calls) -> None:
+    def __init__(self, world: World, calls: Calls, network: NetworkEngine) -> None:
         self.world = world
+        self._network = network
         self.calls = calls
         self.names_source = False
         self.folder = world.directory / "lambda"
@@ -244,7 +246,8 @@ class LambdaEngine:
         environment, answer = self._acquire(function)
         if answer is None and environment is not None and not self._down.is_set():
             began = time.monotonic()
-            answer = environment.run(request, event, float(function.timeout))
+            ports = self._network.open_ports(function)
+            answer = environment.run(request, event, float(function.timeout), ports)
         if self._down.is_set() and (answer is None or answer.dead is not None):
             self._give_back(function, environment, keep=False)
             return failed_in_lambda("Lambda.ServiceException", "Lambda became unavailable")

@@ -153,11 +153,13 @@ class Environment:
             return dead("Runtime.ExitError", "Error: Runtime exited without providing a reason")
         return None if failed is None else Answer(json.dumps(failed), failed=True, dead="")
 
-    def run(self, request: str, event: Any, seconds: float) -> Answer:
-        """One invocation, ended after ``seconds``."""
+    def run(self, request: str, event: Any, seconds: float, ports: Mapping[str, Any]) -> Answer:
+        """One invocation, ended after ``seconds``. ``ports``: the open ones of each task."""
         limit = ProcessLimit(seconds, self._pid)
         try:
-            send(self.connection, {"id": request, "event": event, "seconds": seconds})
+            send(
+                self.connection, {"id": request, "event": event, "seconds": seconds, "ports": ports}
+            )
             answer = self._receive_within(limit)
         except TimeoutError:
             said = f"RequestId: {request} Error: Task timed out after {seconds:.2f} seconds"

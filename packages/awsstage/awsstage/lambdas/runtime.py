@@ -8,7 +8,7 @@ own code and the runtime's botocore, nothing of the checkout that this file lies
 On standard input: a socket whose messages carry two descriptors, an environment's connection and
 its log. On a connection: frames (see :func:`send`), first the specification from the engine,
 ``{"pid"}`` back, ``{"ready"}`` or ``{"failed"}`` once the code is imported, then invocations
-``{"id", "event", "seconds"}`` answered by ``{"payload", "failed", "peakMb"}``.
+``{"id", "event", "seconds", "ports"}`` answered by ``{"payload", "failed", "peakMb"}``.
 """
 
 from __future__ import annotations
@@ -170,6 +170,7 @@ def _live(connection: socket.socket) -> None:
     send(connection, {"pid": os.getpid()})
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     _become(specification)
+    ports = _close_ports()
     try:
         handler = _load(specification["handler"])
     except _InitError as error:
@@ -179,6 +180,8 @@ def _live(connection: socket.socket) -> None:
     while (invocation := receive(connection)) is not None:
         context = Context(specification, invocation["id"], invocation["seconds"])
         _LogRecords.request = invocation["id"]
+        ports.clear()
+        ports.update(invocation["ports"])
         payload, failed = _invoke(handler, invocation["event"], context)
         sys.stdout.flush()
         sys.stderr.flush()
@@ -203,6 +206,23 @@ def _become(specification: dict[str, Any]) -> None:
     os.chdir(specification["code"])
     logging.basicConfig(handlers=[_LogRecords()], format="%(message)s", force=True)
     sys.stdout.reconfigure(line_buffering=True)  # ty: ignore[missing-union-attribute] # a text file here
+
+
+def _close_ports() -> dict[str, list[list[int]]]:
+    """Let connections time out as at a security group, but at once. Returns the table that decides:
+    address → its open ranges of ports. Other addresses are open, also that of a task which starts
+    during the invocation."""
+    ports: dict[str, list[list[int]]] = {}
+    connect = socket.socket.connect
+
+    def filtered(self: socket.socket, to: Any) -> None:
+        ranges = ports.get(to[0]) if isinstance(to, tuple) else None
+        if ranges is not None and not any(first <= to[1] <= last for first, last in ranges):
+            raise TimeoutError("timed out")
+        connect(self, to)
+
+    socket.socket.connect = filtered  # ty: ignore[invalid-assignment] # the same call
+    return ports
 
 
 def _stays(name: str, module: ModuleType, ours: tuple[str, ...]) -> bool:

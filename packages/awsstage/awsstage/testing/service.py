@@ -209,6 +209,12 @@ def stage(world: World, engine: EcsEngine) -> Stage:
         for n, z in enumerate("ab")
     ]
     group = ec2.create_security_group(GroupName=name, Description=name, VpcId=vpc)["GroupId"]
+    nat = ec2.create_nat_gateway(SubnetId=subnets[0], ConnectivityType="private")["NatGateway"]
+    (table,) = ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [vpc]}])[
+        "RouteTables"
+    ]
+    way_out = {"DestinationCidrBlock": "0.0.0.0/0", "NatGatewayId": nat["NatGatewayId"]}
+    ec2.create_route(RouteTableId=table["RouteTableId"], **way_out)
     balancer = elb.create_load_balancer(Name=name, Subnets=subnets, Type="application")
     groups = [
         elb.create_target_group(

@@ -51,7 +51,7 @@ def create_network(world: World) -> Network:
 
 
 def _create_way_out(ec2: Any, vpc: str, subnets: Sequence[str]) -> None:
-    """A NAT gateway in a public subnet. No packet takes it, but ``doctor`` reads the routes."""
+    """A NAT gateway in a public subnet."""
     public = ec2.create_subnet(VpcId=vpc, CidrBlock="10.0.255.0/24")["Subnet"]["SubnetId"]
     internet = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
     ec2.attach_internet_gateway(InternetGatewayId=internet, VpcId=vpc)
@@ -98,9 +98,13 @@ class NodeServices:
         if not self._has_interfaces:
             point_names_at_instances(self.world, engine, registries)
         for name in self.names:
+            self.world.client("logs").create_log_group(logGroupName=self._log_group(name))
             revision = ecs.register_task_definition(**self.definition(name, image, volume))
             arn = revision["taskDefinition"]["taskDefinitionArn"]
             ecs.create_service(taskDefinition=arn, **self.service(name, registries[name]))
+
+    def _log_group(self, name: str) -> str:
+        return f"/ecs/{self.cluster}/{name}"
 
     def service(self, name: str, registry: str) -> dict[str, Any]:
         """The other arguments of CreateService for one node."""
@@ -148,6 +152,7 @@ class NodeServices:
         hosts = dict(zip(self.names, self.hosts, strict=True))
         variables = (self.server.node if self.server else _etcd_node)(name, hosts, _VOLUME)
         ports = self.server.ports if self.server else (CLIENT_PORT, PEER_PORT)
+        logs = {"group": self._log_group(name), "region": REGION, "stream-prefix": "ecs"}
         container = {
             "name": self.container,
             "image": image,
@@ -155,6 +160,10 @@ class NodeServices:
             "portMappings": [{"containerPort": port, "hostPort": port} for port in ports],
             "environment": [{"name": key, "value": value} for key, value in variables.items()],
             "mountPoints": [{"sourceVolume": "data", "containerPath": _VOLUME}],
+            "logConfiguration": {
+                "logDriver": "awslogs",
+                "options": {f"awslogs-{key}": value for key, value in logs.items()},
+            },
         }
         return {
             "family": name,

@@ -154,6 +154,7 @@ function renderCluster({ nodes, cluster, sides }) {
     const leader = seen.leader ? `; ${seen.leader} leads in term ${seen.term}` : "; nobody leads";
     return [`${many}, so `, make("strong", { className: more < 1 ? "bad" : "" }, spare), leader];
   });
+  if (story.nodeByNode) return draw("nodes", nodes, (seen) => [make("ul", {}, ...oneForEach(seen ?? []).map(tile))]);
   draw("nodes", [nodes, sides], ([seen]) =>
     Object.keys(COLOURS).map((colour) => {
       const some = (seen ?? []).filter((node) => node.colour === colour);
@@ -163,7 +164,21 @@ function renderCluster({ nodes, cluster, sides }) {
   );
 }
 
+const byName = (one, other) => one.localeCompare(other, "en", { numeric: true });
+
+/** A member that does not answer is listed beside its own task. Both have one name then. */
+function oneForEach(nodes) {
+  const found = new Map();
+  for (const node of nodes) {
+    const other = found.get(node.name);
+    const [task, member] = other?.ended ? [node, other] : [other, node];
+    found.set(node.name, other ? { ...task, standing: member.standing, healthy: false } : node);
+  }
+  return [...found.values()].sort((one, other) => byName(one.name, other.name));
+}
+
 function tile(node) {
+  const paint = !story.nodeByNode ? node.colour : node.ended ? "none" : node.new ? "new" : "old";
   const isMember = node.standing !== "outside";
   const sick = (isMember && !node.healthy) || (node.ended && isMember);
   const role = node.leads ? "★ leader" : isMember ? node.standing : "no vote";
@@ -171,9 +186,10 @@ function tile(node) {
   const lag = node.lag == null ? "" : `lag ${node.lag.toLocaleString("en")}`;
   return make(
     "li",
-    { className: `node ${node.colour} ${node.standing} ${sick ? "sick" : ""}` },
+    { className: `node ${paint} ${node.standing} ${sick ? "sick" : ""}` },
     make("b", {}, node.name),
     make("span", {}, make("strong", {}, role), node.locked ? " · locked" : ""),
+    node.revision ? make("span", {}, `${node.revision}, ${node.new ? "new" : "old"}`) : null,
     node.address === node.name ? null : make("span", {}, node.address), // a shared report has names alone
     node.zone ? make("span", {}, node.zone) : null,
     // Always one line, so that nothing jumps.
@@ -225,7 +241,7 @@ function renderWhole() {
   $("failed").hidden = !tasks.length;
   draw("tasks", tasks, (all) =>
     all.map((task) =>
-      make("details", { open: true }, make("summary", {}, `${task.task}: ${task.reason}`), task.log ? make("pre", {}, task.log) : null),
+      make("details", { open: true }, make("summary", {}, `${task.node ? `${task.node}, task ` : ""}${task.task}: ${task.reason}`), task.log ? make("pre", {}, task.log) : null),
     ),
   );
   renderTrack();
@@ -269,42 +285,85 @@ function curve(part, height) {
 
 function greenShare(nodes) {
   const votes = nodes.filter((node) => ["voter", "node"].includes(node.standing));
-  // In a rolling rollback every task that it replaces is green, and keeps the name of its version.
-  const isNew = (node) => node.colour === "green" && !(story.nodeByNode && node.name.startsWith("b"));
+  const isNew = (node) => (story.nodeByNode ? node.new : node.colour === "green");
   return votes.length ? votes.filter(isNew).length / votes.length : 0;
 }
 
 const THICKNESS = { leader: 18, voter: 10, node: 10, learner: 3, outside: 3 };
 
-/** A rolling deployment as a row for each node, with a bar for each role that it had. */
+/** A rolling deployment as a row for each node, with a bar for each task and role that it had. */
 function renderLanes() {
   if (!story.nodeByNode) return;
   const lanes = new Map();
   const looks = frames.filter((frame, at) => frame.nodes && frame.nodes !== frames[at - 1]?.nodes);
   looks.forEach((frame, at) => {
-    for (const node of frame.nodes) {
-      const lane = lanes.get(node.name) ?? { address: node.address, bars: [] };
+    for (const node of oneForEach(frame.nodes)) {
+      const name = node.name.split("/")[0]; // two tasks of one service share its row
+      const bars = lanes.get(name) ?? [];
       const role = node.leads ? "leader" : node.standing;
       const sick = role !== "outside" && (node.ended || !node.healthy);
-      const [last, to] = [lane.bars.at(-1), looks[at + 1]?.at ?? end()];
+      const task = node.ended ? "" : [node.revision, node.task].filter(Boolean).join(" ");
+      const [last, to] = [bars.findLast((one) => one.task === task), looks[at + 1]?.at ?? end()];
       if (last?.role === role && last.sick === sick && last.to === frame.at) last.to = to;
-      else lane.bars.push({ role, sick, from: frame.at, to });
-      lanes.set(node.name, lane);
+      else bars.push({ task, role, sick, isNew: node.new, from: frame.at, to });
+      lanes.set(name, bars);
     }
   });
   $("over-time").hidden = !lanes.size;
-  $("lanes").replaceChildren(...[...lanes].flatMap(([name, lane]) => laneRow(name, lane)));
+  // With one service each task has a row, and those stay in the order of their starts.
+  const rows = [...lanes].sort(([a, one], [b, other]) => one[0].from - other[0].from || byName(a, b));
+  $("lanes").replaceChildren(...marksRow(), ...rows.flatMap(([name, bars]) => laneRow(name, bars)), ...axisRow());
 }
 
-function laneRow(name, { address, bars }) {
-  const said = (bar) => `${clock(bar.from - story.began)} ${bar.role === "outside" ? "no vote" : bar.role}${bar.sick ? ", not healthy" : ""}`;
+/** A text that begins at a time, or near the right edge ends there. */
+function captionAt(time, text, className = "") {
+  const [made, percent] = [make("span", { className }, text), x(time) / 10];
+  if (percent > 85) made.style.right = `${100 - percent}%`;
+  else made.style.left = `${percent}%`;
+  made.classList.toggle("ends", percent > 85);
+  return made;
+}
+
+/** When a node baked, and when the version was judged. */
+function marks() {
+  const begins = frames.filter((frame, at) => frame.bakes && !frames[at - 1]?.bakes);
+  const bakes = begins.map(({ at }) => [at, frames.find((one) => one.at > at && !one.bakes)?.at ?? end()]);
+  return { bakes, verdict: frames.find((frame) => frame.verdict) };
+}
+
+function marksRow() {
+  const { bakes, verdict } = marks();
+  const baking = make("p", { className: "captions" }, ...bakes.map(([from]) => captionAt(from, "bake")));
+  const judged = verdict && captionAt(verdict.at, `verdict: ${verdict.verdict}`, verdict.verdict === "good" ? "" : "bad");
+  return [make("dt", {}), make("dd", { id: "marks" }, judged ? make("p", { className: "captions" }, judged) : null, baking)];
+}
+
+function axisRow() {
+  const step = [5, 15, 30, 60, 120, 300, 600, 1800, 3600, 21600].find((one) => length() / one <= 6) ?? 86400;
+  const times = Array.from({ length: Math.floor((0.85 * length()) / step) + 1 }, (_, at) => at * step);
+  const ticks = times.map((after) => captionAt(story.began + after, clock(after)));
+  return [make("dt", {}), make("dd", { id: "axis" }, make("p", { className: "captions" }, ...ticks))];
+}
+
+function laneRow(name, bars) {
+  const said = (bar) => `${clock(bar.from - story.began)} ${bar.task} ${bar.role === "outside" ? "no vote" : bar.role}${bar.sick ? ", not healthy" : ""}`;
   const picture = shape("svg", { viewBox: "0 0 1000 20", preserveAspectRatio: "none", role: "img", "aria-label": bars.map(said).join("; ") });
+  const { bakes, verdict } = marks();
+  for (const [from, to] of bakes) picture.append(shape("rect", { class: "m-bake", x: x(from), y: 0, width: x(to) - x(from), height: 20 }));
   for (const bar of bars) {
-    const [height, kind] = [THICKNESS[bar.role] ?? 3, bar.sick ? "sick" : name.startsWith("g") ? "new" : "old"];
+    const [height, kind] = [THICKNESS[bar.role] ?? 3, bar.sick ? "sick" : bar.isNew ? "new" : "old"];
     const width = Math.max(3, x(bar.to) - x(bar.from));
     picture.append(shape("rect", { class: `l-${kind}`, x: Math.min(997, x(bar.from)), y: 10 - height / 2, width, height }));
   }
-  return [make("dt", {}, address === name ? name : `${name} ${address}`), make("dd", {}, picture)];
+  if (verdict) picture.append(shape("path", { class: "t-turn", d: `M${x(verdict.at)} 0V20` }));
+  const tasks = bars.filter((bar, at) => bar.task && bars.findIndex((one) => one.task === bar.task) === at);
+  const captions = tasks.map((bar, at) => {
+    const caption = captionAt(bar.from, bar.task, "task");
+    caption.title = bar.task;
+    if (tasks[at + 1]) caption.style.maxWidth = `${(x(tasks[at + 1].from) - x(bar.from)) / 10}%`;
+    return caption;
+  });
+  return [make("dt", {}, name), make("dd", {}, picture, make("p", { className: "captions" }, ...captions))];
 }
 
 /** The requests of a rehearsal, a bar for each second; the line is its slowest write. */

@@ -42,13 +42,14 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """A container instance. ``id``: EC2's."""
+    """A container instance. ``id``: EC2's. ``groups``: its security groups."""
 
     arn: str
     id: str
     cluster: str
     address: str
     place: Place
+    groups: tuple[str, ...] = ()
 
 
 _NEVER = (math.inf, "", False)
@@ -62,6 +63,7 @@ class TaskRecord:
     ``sequence``: counts those of the service from 1.
     ``provider``: its capacity provider; empty for the launch type FARGATE.
     ``address``: where others reach it; its instance's, unless the network mode is awsvpc.
+    ``groups``: the security groups of that address.
     ``bridged``: the address of its container behind a bridge.
     ``ports``: port of the container → that of the instance.
     ``initial_count``: how many tasks the service was made with.
@@ -87,6 +89,7 @@ class TaskRecord:
     place: Place
     initial_count: int = 0
     instance: Instance | None = None
+    groups: tuple[str, ...] = ()
     bridged: str = ""
     ports: dict[int, int] = field(default_factory=dict)
     last_status: str = "PROVISIONING"

@@ -1,0 +1,113 @@
+"""A function in a VPC reaches what its routes and security groups let it, and IAM simulates."""
+
+import json
+import uuid
+
+import pytest
+
+from awsstage.core.world import REGION
+from awsstage.testing.service import PORT, engine, service, until
+
+__all__ = ["engine", "service"]
+
+SOURCE = """
+import socket, botocore.config, botocore.exceptions, botocore.session
+
+def reach(event, context):
+    once = botocore.config.Config(retries={"total_max_attempts": 1})
+    try:
+        if "task" in event:
+            socket.create_connection(tuple(event["task"]), 5).close()
+        else:
+            botocore.session.get_session().create_client("ecs", config=once).list_clusters()
+    except (TimeoutError, botocore.exceptions.ClientError):
+        return False
+    return True
+"""
+
+
+@pytest.fixture
+def inside(service, functions):
+    """Its group, and what calls it."""
+    subnets, lambdas = service.subnets(), service.world.client("lambda")
+    made = service.world.client("ec2").create_security_group(
+        GroupName="functions", Description="functions", VpcId=subnets[0]["VpcId"]
+    )
+    where = {
+        "SubnetIds": [one["SubnetId"] for one in subnets],
+        "SecurityGroupIds": [made["GroupId"]],
+    }
+    name = functions(SOURCE, "reach")["reach"]
+    lambdas.update_function_configuration(FunctionName=name, VpcConfig=where)
+
+    def reaches(**event):
+        return json.load(lambdas.invoke(FunctionName=name, Payload=json.dumps(event))["Payload"])
+
+    service.create()
+    return made["GroupId"], reaches
+
+
+def admit(ec2, group, source, port):
+    rule = {"IpProtocol": "tcp", "FromPort": port, "ToPort": port}
+    ec2.authorize_security_group_ingress(
+        GroupId=group, IpPermissions=[rule | {"UserIdGroupPairs": [{"GroupId": source}]}]
+    )
+
+
+def test_a_task_is_reached_only_at_a_port_that_its_group_opens(aws, service, inside):
+    (own, reaches), ec2 = inside, service.world.client("ec2")
+    (group,) = service.network["awsvpcConfiguration"]["securityGroups"]
+    (task,) = until(
+        lambda: [t for t in service.engine.tasks() if t.wanted and t.health == "HEALTHY"]
+    )
+    admit(ec2, group, own, PORT + 1)
+    assert reaches(task=[task.address, PORT]) is False
+    admit(ec2, group, own, PORT)
+    assert reaches(task=[task.address, PORT]) is True
+
+
+def test_aws_is_reached_by_a_route_unless_an_endpoint_has_its_name(service, inside):
+    (own, reaches), ec2, (subnet, _) = inside, service.world.client("ec2"), service.subnets()
+    vpc = subnet["VpcId"]
+    assert reaches() is True
+    (table,) = ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [vpc]}])[
+        "RouteTables"
+    ]
+    ec2.delete_route(RouteTableId=table["RouteTableId"], DestinationCidrBlock="0.0.0.0/0")
+    assert reaches() is False
+    group = ec2.create_security_group(GroupName="api", Description="api", VpcId=vpc)["GroupId"]
+    ec2.create_vpc_endpoint(
+        VpcId=vpc,
+        ServiceName=f"com.amazonaws.{REGION}.ecs",
+        VpcEndpointType="Interface",
+        SubnetIds=[subnet["SubnetId"]],
+        SecurityGroupIds=[group],
+        PrivateDnsEnabled=True,
+    )
+    assert reaches() is False
+    admit(ec2, group, own, 443)
+    assert reaches() is True
+
+
+def test_the_simulator_applies_the_role_and_the_organization(aws, world, monkeypatch):
+    iam, name = world.client("iam"), uuid.uuid4().hex
+    role = iam.create_role(RoleName=name, AssumeRolePolicyDocument="{}")["Role"]["Arn"]
+    allowed = {"Effect": "Allow", "Action": "sqs:Create*", "Resource": "arn:aws:sqs:*:*:ours-*"}
+    document = json.dumps({"Version": "2012-10-17", "Statement": [allowed]})
+    iam.put_role_policy(RoleName=name, PolicyName="own", PolicyDocument=document)
+    elsewhere = {"StringNotEquals": {"aws:RequestedRegion": [REGION]}}
+    monkeypatch.setattr(aws.iam, "organization", [{"Effect": "Deny", "Condition": elsewhere}])
+
+    def simulated(queue, *regions):
+        key = {"ContextKeyName": "aws:RequestedRegion", "ContextKeyType": "string"}
+        (one,) = iam.simulate_principal_policy(
+            PolicySourceArn=role,
+            ActionNames=["sqs:CreateQueue"],
+            ResourceArns=[f"arn:aws:sqs:{REGION}:1:{queue}"],
+            ContextEntries=[key | {"ContextKeyValues": [region]} for region in regions],
+        )["EvaluationResults"]
+        return one["EvalDecision"], one["OrganizationsDecisionDetail"]["AllowedByOrganizations"]
+
+    assert simulated("ours-1", REGION) == ("allowed", True)
+    assert simulated("theirs", REGION) == ("implicitDeny", True)
+    assert simulated("ours-1", "eu-west-1") == simulated("ours-1") == ("explicitDeny", False)

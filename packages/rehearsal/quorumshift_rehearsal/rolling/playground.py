@@ -1,0 +1,79 @@
+"""``rehearse --playground``: an embedded account with a running etcd cluster, and no guard."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import shlex
+import textwrap
+import urllib.request
+from collections.abc import Callable, Iterable
+
+from awsstage.core.world import Event
+from awsstage.stage import Stage
+from quorumshift_rehearsal.folder import new_folder
+from quorumshift_rehearsal.prerequisites import check_first_tasks
+from quorumshift_rehearsal.programs.images import push_command, push_stock_etcd
+from quorumshift_rehearsal.rolling.services import NodeServices, create_network
+from quorumshift_rehearsal.run import BOOT_SECONDS, Interrupted
+from quorumshift_rehearsal.service.node import CLIENT_PORT
+from quorumshift_rehearsal.waiting import wait_for
+
+CLUSTER, NODES, REPOSITORY = "main", ("node-1", "node-2", "node-3"), "etcd"
+SPEED = 20.0
+"""An observation a second must not miss a task's whole life."""
+_CRASHES = ("/bin/sh", "-c", "echo 'flag provided but not defined: -snapshot-cnt'; exit 2")
+_SHOWN = ("notification", "task", "error")
+
+
+def play(tell: Callable[[str], None], put: Callable[[str], None]) -> None:
+    """Stay up until Ctrl-C. ``put`` gets the line to paste, and ``tell`` all else. Raises
+    ``CannotStart``."""
+    folder, lock = new_folder()
+    with lock, Stage(folder, SPEED) as stage:
+        tell(f"starting etcd as the services {', '.join(NODES)} of the ECS cluster {CLUSTER}")
+        start_cluster(stage)
+        tell("The nodes run the tag v1. The tag v2 is a good version, and the tag bad crashes.")
+        tell("Paste this into another terminal:")
+        put(shlex.join(["export", *(f"{name}={value}" for name, value in stage.variables.items())]))
+        tell(f"Ctrl-C ends it. Until then its tasks and messages show here; logs: {folder}")
+        stage.listen(lambda event: tell(_text(event)) if event.kind in _SHOWN else None)
+        with contextlib.suppress(KeyboardInterrupt, Interrupted):
+            while not stage.world.stopping.wait(0.1):  # a signal does not end a longer wait
+                pass
+
+
+def start_cluster(stage: Stage) -> None:
+    """Push the three images, and return when each node is healthy."""
+    world, stage.ecs.stage_variables = stage.world, False
+    first = push_stock_etcd(world, REPOSITORY, "v1", "1")
+    push_stock_etcd(world, REPOSITORY, "v2", "2")
+    push_command(world, REPOSITORY, "bad", "3", _CRASHES)
+    services = NodeServices(world, create_network(world), CLUSTER, NODES, f"{CLUSTER}.internal")
+    services.create(f"{first.partition('@')[0]}:v1", stage.ecs)
+
+    def is_up() -> bool:
+        check_first_tasks(world, stage.ecs)
+        addresses = [task.address for task in stage.ecs.tasks() if task.pid]
+        return len(addresses) == len(NODES) and are_healthy(addresses)
+
+    wait_for(world, is_up, "three healthy nodes", BOOT_SECONDS)
+
+
+def are_healthy(addresses: Iterable[str]) -> bool:
+    """Whether etcd says so at each address."""
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+    def says(address: str) -> bool:
+        with direct.open(f"http://{address}:{CLIENT_PORT}/health", timeout=5) as answer:
+            return json.load(answer)["health"] == "true"
+
+    with contextlib.suppress(OSError):
+        return all(map(says, addresses))
+    return False
+
+
+def _text(event: Event) -> str:
+    if event.kind != "notification":
+        return f"{event.kind:<9}{event.text}"
+    return f"message  {event.text}\n{textwrap.indent(event.data['message'], ' ' * 9 + '| ', bool)}"

@@ -1,0 +1,87 @@
+"""What only a guard's messages have: three lines that answer first, commands that can be pasted
+anywhere, and a section of the runbook."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from quorumshift.domain.cluster.naming import named
+from quorumshift.domain.cluster.observation import Membership
+
+WAITS, ROLLED_BACK, NODE_DOWN = "a-deployment-waits", "a-version-was-rolled-back", "a-node-is-down"
+QUORUM_LOST, HOTFIX = "the-quorum-is-lost", "a-hotfix-must-go-out-now"
+BROKEN = "the-guard-is-broken"
+"""The sections of docs/runbook.md."""
+NO_WRITES = "The cluster does NOT serve: it has no quorum."
+_OPERATING = (
+    "approve deploy doctor history pause plan recover reject replace report resume rollback status "
+    "stop uninstall unlock verify watch"
+)
+OPERATING = frozenset(_OPERATING.split())
+"""The commands that take ``--guard``, and that a message may name."""
+_QUOTED = re.compile(r"`(quorumshift [^`]+)`")
+
+
+@dataclass(frozen=True, slots=True)
+class GuardSender:
+    """The guard that sends a message. ``cluster``: the ECS cluster. ``serves``: whether its nodes
+    do, as sentences. ``names``: address → name of each node."""
+
+    name: str
+    cluster: str
+    region: str
+    serves: str = "Whether the cluster serves is not known here."
+    names: Mapping[str, str] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        return self.name
+
+    def seeing(self, evidence: Mapping[str, Any], health: str = "") -> GuardSender:
+        """Return it with what a verdict's evidence says. ``health``: the same in more detail."""
+        healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
+        spare = evidence.get("tolerance")
+        if not evidence:
+            return self
+        if evidence.get("membership") == Membership.DECLARED:
+            return replace(self, serves=health or f"{healthy} nodes are ready.")
+        if evidence.get("leader") and isinstance(spare, int) and spare >= 0:
+            counted = f"{healthy} of {voters} voters are healthy: tolerance is {spare}."
+            return replace(self, serves=f"The cluster serves. {health or counted}")
+        return replace(self, serves="The cluster may NOT serve: no quorum confirms a leader.")
+
+    def pasteable(self, line: str) -> str:
+        """Return a command that needs no file. One that is about the file stays as it is."""
+        if line.split()[1] not in OPERATING:
+            return line
+        options, dashes, rest = line.partition(" -- ")
+        region = self.region and f" --region {self.region}"
+        return f"{options} --guard {self.name}{region}{dashes}{rest}"
+
+    def addressing(self, text: str) -> str:
+        """Return the text with each command in it :meth:`pasteable`."""
+        return _QUOTED.sub(lambda found: f"`{self.pasteable(found[1])}`", text)
+
+    def opening(self, text: str, command: str) -> list[list[str]]:
+        """Return the paragraphs of a text. The first has three lines: what happened, whether the
+        cluster serves, and what to do. ``command``: what to type if the text does not say."""
+        first, *others = self.addressing(named(text, self.names)).split("\n\n")
+        happened, _, advice = first.partition(" Next: ")
+        typed = f"`{self.pasteable(command)}`"
+        if "`quorumshift " not in advice:
+            advice = f"{advice} {typed} shows more." if advice else f"{typed}."
+        return [
+            [happened, named(self.serves, self.names), f"Next: {advice}"],
+            *([one] for one in others),
+        ]
+
+
+Sender = str | GuardSender
+"""With blue/green, the name of the service."""
+
+
+def without_quorum(sender: Sender) -> Sender:
+    """Return the sender of a message about a lost quorum."""
+    return replace(sender, serves=NO_WRITES) if isinstance(sender, GuardSender) else sender
