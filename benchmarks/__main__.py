@@ -17,6 +17,7 @@ from benchmarks import (
     faults,
     handover,
     launcher,
+    listing,
     packages,
     planner,
     rolling,
@@ -160,6 +161,11 @@ def costs(_options: argparse.Namespace) -> Section:
     return cost.measure("make bench ARGS='--only cost'")
 
 
+def many_guards(_options: argparse.Namespace) -> Section:
+    """``quorumshift list`` with 100 guards."""
+    return listing.measure("make bench ARGS='--only list'")
+
+
 SECTIONS = {
     "planner": plans,
     "package": packaging,
@@ -174,6 +180,7 @@ SECTIONS = {
     "bad-versions": bad_days,
     "week": week,
     "cost": costs,
+    "list": many_guards,
 }
 
 

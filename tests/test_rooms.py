@@ -21,7 +21,10 @@ FLAGS = {"shifts_traffic", "polls_in_function", "node_by_node"}
 READS_THE_GUARD = dict.fromkeys(
     (
         "quorumshift.guard.views.fleet",
-        *(f"quorumshift.cli.commands.{name}" for name in ("overrule", "resume", "wait", "undo")),
+        *(
+            f"quorumshift.cli.commands.{name}"
+            for name in ("overrule", "resume", "wait", "undo", "policy")
+        ),
     ),
     frozenset({"node_by_node"}),
 )

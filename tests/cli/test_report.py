@@ -19,6 +19,8 @@ def test_what_cannot_be_read_of_the_logs_is_said_in_the_report(error: Exception)
         raise error
 
     service: Any = SimpleNamespace(names=Names("app"), task_logs=task_logs)
-    (task,) = report._with_logs(service, "app:2", [{"task": "t1", "reason": "exit code 1"}])
+    (task,) = report._with_logs(
+        service, [{"task": "t1", "revision": "app:2", "reason": "exit code 1"}]
+    )
     assert task["reason"] == "exit code 1"
     assert task["log"].startswith("(its log could not be read: ")

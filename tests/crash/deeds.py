@@ -117,7 +117,7 @@ class Deeds:
             answers=engine.hook_answers(aws.__getitem__),
             handovers=StepFunctionsHandovers(aws["stepfunctions"], SETTINGS.handover),
             clock=clock,
-            after_approval=engine.messages(SETTINGS.service).after_approval,
+            after_approval=engine.messages(SETTINGS).after_approval,
         )
         if approving.waits(deployment):
             with suppress(InvalidRequest):  # too late

@@ -220,8 +220,8 @@ def test_endpoints_stand_in_for_a_way_out() -> None:
 @pytest.mark.parametrize(
     ("endpoint", "seen", "fix"),
     [
-        (Endpoint(private_dns=False), "ecs has no private DNS", "--private-dns-enabled"),
-        (Endpoint(groups=frozenset({"sg-fn"})), "sg-fn does not admit the", "443 into sg-fn from"),
+        (Endpoint(private_dns=False), "ecs has no private DNS", "enable it, once the"),
+        (Endpoint(groups=frozenset({"sg-fn"})), "sg-fn does not admit 10.", "443 into sg-fn from"),
     ],
 )
 def test_an_endpoint_needs_its_name_and_an_open_port(endpoint, seen, fix) -> None:

@@ -83,19 +83,23 @@ def test_a_poll_has_what_the_views_show():
 @pytest.mark.parametrize(
     ("text", "known", "memory", "stages"),
     [
-        (BEGUN, three(), {}, "running pending pending"),
-        (ONE, three(), {}, "done running pending"),
-        (ONE, three(), {"bake": Bake(FIRST, 990.0)}, "running pending pending"),
-        (ONE, three(), {"bake": Bake(FIRST, 1.0, done=True)}, "done running pending"),
-        (ONE, three(), {"fault": BAD}, "done failed pending"),
-        ("good0 | good0 | good0 > new1", three("- - new1"), {}, "running"),
-        ("good0 | good0 | good0 > new1", three("- - new1"), {"checked": ("a", "b")}, "done done"),
+        (BEGUN, three(), {}, "s1:running s2:pending s0:pending"),
+        (ONE, three(), {}, "s2:done s1:running s0:pending"),
+        (ONE, three(), {"bake": Bake(FIRST, 990.0)}, "s2:running s1:pending s0:pending"),
+        (ONE, three(), {"bake": Bake(FIRST, 1.0, done=True)}, "s2:done s1:running s0:pending"),
+        (ONE, three(), {"fault": BAD}, "s2:done s1:pending s0:pending"),
+        ("good0 | good0 | good0 > new1", three("- - new1"), {}, "s2:running"),
+        (
+            "good0 | good0 | good0 > new1",
+            three("- - new1"),
+            {"checked": ("a", "b")},
+            "a:done b:done",
+        ),
     ],
 )
 def test_each_node_is_a_stage(text, known, memory, stages):
     found = decided(text, known, memory=memory).poll.deployment.stages
-    expected = [(f"Node {n}", one) for n, one in enumerate(stages.split(), 1)]
-    assert [(one.name, one.status) for one in found] == expected
+    assert " ".join(f"{one.name}:{one.status}" for one in found) == stages
 
 
 def test_and_the_rule_that_holds_the_first_node():

@@ -21,6 +21,7 @@ from quorumshift.report.github import as_markdown
 from quorumshift.report.record import as_text, failure_of, record
 from quorumshift.report.timeline import Timeline
 from quorumshift.report.web.page import PageModel, as_html
+from tests.engines.rolling.terminal import ADDRESS
 from tests.pages.blocks import ROOT
 from tests.pages.failures import FAILURES, GOLDEN, after, messages, told
 
@@ -71,7 +72,8 @@ def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_comma
     found, story = record(execution, place, 0), PageModel(Policy())
     story.take(Event(1, execution.started, EventType.LEFT, place.state, place.document))
     page = story.whole(execution, execution.started) | {"news": []}  # nobody has to read the log
-    message = next(text for _, _, text in after(what).aws.messages if execution.cause in text)
+    sent = (_as_one_text(text) for _, _, text in after(what).aws.messages)
+    message = next(text for text in sent if letters(execution.cause) in letters(text))
     outputs = {
         "message": message,
         "terminal": as_text(found),
@@ -102,6 +104,12 @@ def test_an_execution_of_a_release_that_stored_no_failure_reads_the_same(what: s
     outcome = {key: value for key, value in place.document["outcome"].items() if key != "failure"}
     earlier = replace(place, document={**place.document, "outcome": outcome})
     assert record(execution, earlier, 0) == record(execution, place, 0)
+
+
+def _as_one_text(message: str) -> str:
+    """Take out what a guard adds: the line about the cluster, and its own name in commands."""
+    first, _, *rest = message.replace(ADDRESS, "").splitlines()
+    return "\n".join((first, *rest))
 
 
 def letters(text: str) -> str:

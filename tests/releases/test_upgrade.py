@@ -10,6 +10,9 @@ import pytest
 from tests.releases.record import ROOT
 from tests.releases.upgrade_guard import UPDATED
 
+RELEASES = ("d002de7", "45e7a142", "6a49cf22", "10044edb")
+"""Formats 1 and 2 of 0.1.0, then 0.2.0 and 0.3.0. The guard came with 0.2.0."""
+
 
 def upgrade(script, release, folder):
     packed = subprocess.run(["git", "archive", release], cwd=ROOT, capture_output=True)
@@ -26,13 +29,15 @@ def upgrade(script, release, folder):
 
 
 @pytest.mark.slow
-def test_an_upgrade_under_load_then_a_deployment_and_a_rollback(tmp_path):
-    upgrade("upgrade", "45e7a142", tmp_path)
+@pytest.mark.parametrize("release", RELEASES)
+def test_an_upgrade_under_load_then_a_deployment_and_a_rollback(release, tmp_path):
+    upgrade("upgrade", release, tmp_path)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
-def test_a_guard_keeps_its_hold_when_it_gets_its_table(tmp_path):
+@pytest.mark.parametrize("release", RELEASES[2:])
+def test_a_guard_keeps_its_hold_when_it_gets_its_table(release, tmp_path):
     """The update that fails before takes the grants from the new functions that still run."""
-    _, afterwards = upgrade("upgrade_guard", "10044edb", tmp_path).split(UPDATED)
+    _, afterwards = upgrade("upgrade_guard", release, tmp_path).split(UPDATED)
     assert "not authorized" not in afterwards

@@ -9,6 +9,7 @@ import json
 import os
 import subprocess
 import sys
+import tomllib
 from dataclasses import replace
 from pathlib import Path
 from unittest import mock
@@ -26,6 +27,11 @@ from quorumshift_rehearsal.service.node import LAST_SECONDS
 from tests.rehearsal.quick import quick
 
 SPEED = 30.0
+FIRST = "0.1.0"
+
+
+def version_of(checkout: Path) -> str:
+    return tomllib.loads((checkout / "pyproject.toml").read_text())["project"]["version"]
 
 
 class Upgrade(run.Rehearsal):
@@ -35,8 +41,10 @@ class Upgrade(run.Rehearsal):
         theirs = replace(ETCD, configuration=checkout / "examples" / "etcd" / "quorumshift.toml")
         super().__init__(Options(3, 20, 50, SPEED, None, quick(theirs, folder)))
         self._checkout, self._folder = checkout, folder
-        # That release has no bootstrap, so its sample learns of its peers from the stage.
-        self.ecs.stage_variables = True
+        self._version = version_of(checkout)
+        self._is_format_1 = not (checkout / "packages").exists()
+        # 0.1.0 has no bootstrap, so its sample learns of its peers from the stage.
+        self.ecs.stage_variables |= self._version == FIRST
 
     def _push(self, world, repository, tag, version, behaviour, contract, last_seconds) -> str:
         """Push an image of that release's sample: an upgrade does not change the user's program."""
@@ -49,7 +57,8 @@ class Upgrade(run.Rehearsal):
             LAST_SECONDS: str(last_seconds),
             **with_etcd(world.directory),
         }
-        command = ["/usr/bin/env", path, sys.executable, "-m", "quorumshift_rehearsal.service"]
+        module = f"quorumshift{'.' if self._is_format_1 else '_'}rehearsal.service"
+        command = ["/usr/bin/env", path, sys.executable, "-m", module]
         return push_program(world, repository, tag, command, says)
 
     def bring_up(self) -> None:
@@ -110,16 +119,25 @@ class Upgrade(run.Rehearsal):
         groups = (one for action in actions for one in action["ForwardConfig"]["TargetGroups"])
         return {one["TargetGroupArn"].split("/")[1] for one in groups if one["Weight"]}
 
-    def rehearse(self) -> None:
-        """The update comes while green serves and an execution of the old release runs."""
-        self.bring_up()
-        waits = ("--approval-at", "before-handover", "--wait-until", "handover-approval")
-        self.command("deploy", "--yes", "--image", self._request["image"], *waits)
-        assert (self.release(), self.serving()) == (None, {"sample-green"})
-
+    def update(self) -> None:
+        """Update the stacks to today's. The traffic must stay where it is."""
+        serving = self.serving()
+        assert self.release() == (None if self._version == FIRST else self._version)
         outputs = provision(self.world, self._assembly({}))
         assert outputs["DeploymentVersion"] == VERSION
-        assert (self.release(), self.serving()) == (VERSION, {"sample-green"})
+        assert (self.release(), self.serving()) == (VERSION, serving)
+
+    def rehearse(self) -> None:
+        """The update comes while green serves and an execution of the old release runs. Format 1
+        must be updated at rest (docs/upgrading.md)."""
+        self.bring_up()
+        if self._is_format_1:
+            self.update()
+        waits = ("--approval-at", "before-handover", "--wait-until", "handover-approval")
+        self.command("deploy", "--yes", "--image", self._request["image"], *waits)
+        assert self.serving() == {"sample-green"}
+        if not self._is_format_1:
+            self.update()
 
         self.command("approve")
         ended = [self.command(*words) for words in (["watch"], ["deploy", "--yes"])]

@@ -16,6 +16,7 @@ QUORUM_LOST, HOTFIX = "the-quorum-is-lost", "a-hotfix-must-go-out-now"
 BROKEN = "the-guard-is-broken"
 """The sections of docs/runbook.md."""
 NO_WRITES = "The cluster does NOT serve: it has no quorum."
+_NOT_KNOWN = "Whether the cluster serves is not known here."
 _OPERATING = (
     "approve deploy doctor history pause plan recover reject replace report resume rollback status "
     "stop uninstall unlock verify watch"
@@ -28,12 +29,12 @@ _QUOTED = re.compile(r"`(quorumshift [^`]+)`")
 @dataclass(frozen=True, slots=True)
 class GuardSender:
     """The guard that sends a message. ``cluster``: the ECS cluster. ``serves``: whether its nodes
-    do, as sentences. ``names``: address → name of each node."""
+    do, as sentences; empty: not known. ``names``: address → name of each node."""
 
     name: str
     cluster: str
     region: str
-    serves: str = "Whether the cluster serves is not known here."
+    serves: str = ""
     names: Mapping[str, str] = field(default_factory=dict)
 
     def __str__(self) -> str:
@@ -72,10 +73,9 @@ class GuardSender:
         typed = f"`{self.pasteable(command)}`"
         if "`quorumshift " not in advice:
             advice = f"{advice} {typed} shows more." if advice else f"{typed}."
-        return [
-            [happened, named(self.serves, self.names), f"Next: {advice}"],
-            *([one] for one in others),
-        ]
+        sentences = re.split(r"(?<=\.) ", named(self.serves or _NOT_KNOWN, self.names))
+        serves = " ".join(one for one in sentences if one not in happened) or sentences[0]
+        return [[happened, serves, f"Next: {advice}"], *([one] for one in others)]
 
 
 Sender = str | GuardSender

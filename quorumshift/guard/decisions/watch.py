@@ -57,7 +57,8 @@ def observed(watch: Watch, facts: Facts, services: Services) -> Watch | None:
     if lasting and seen.at - watch.unwell_at >= PAUSE_SECONDS / 2:
         node = min(lasting, key=lambda one: (one.report is not None, one.address))
         why = facts.health.complaints.get(node.address) or "does not follow a leader"
-        return replace(watch, failure=f"{node.address} of {unwell[str(node.task)]} {why}")
+        name = unwell[str(node.task)] if len(services) > 1 else node.address
+        return replace(watch, failure=f"{name} {why}")
     since = watch.unwell_at if lasting or not unwell else seen.at
     known = tuple(sorted(task.arn for _, task in voters))
     return replace(watch, voters=known, unwell=tuple(sorted(unwell)), unwell_at=since)

@@ -140,10 +140,9 @@ class GuardMessages(Messages):
         commands: Iterable[Command],
         error: str = "",
     ) -> Notification:
-        sender, section = (
-            self.service,
-            next((s for s, its in _SECTIONS.items() if title in its), ""),
-        )
+        sender = self.service
+        section = next((name for name, its in _SECTIONS.items() if title in its), "")
+        text = f"{title.capitalize()} ({error}): {text}" if error else text
         if isinstance(sender, GuardSender):
             sender = sender.seeing(*_last_verdict(state.data))
         if failed := section == guard.ROLLED_BACK and _failed_nodes(state.data):

@@ -54,6 +54,7 @@ private_subnets = ["subnet-0123456789abcdef0", "subnet-0123456789abcdef1"]
 tasks_security_group = "sg-0123456789abcdef0"
 """
 _LONGEST_SECONDS = 4 * 3600
+ADDRESS = " --guard shop --region us-east-1"
 
 
 class _History(list):
@@ -191,9 +192,10 @@ class Terminal:
         return [task.set.revision.rpartition(":")[2] for task in self.world.service.staying]
 
     def message(self, subject: str) -> str:
-        """The last notification with this in its subject, in one line."""
+        """The last notification with this in its subject, in one line. Its commands are as
+        ``status`` gives them, without the guard and the region."""
         found = [text for _, title, text in self.world.aws.messages if subject in title]
-        return " ".join(found[-1].split())
+        return " ".join(found[-1].split()).replace(ADDRESS, "")
 
 
 @contextlib.contextmanager

@@ -230,7 +230,7 @@ def test_a_hold_removes_a_lost_voter_reports_that_and_gives_the_bad_version_no_v
 def test_a_hold_repairs_what_the_old_version_can_repair(cluster):
     at = cluster("each,hold", "bad:crashes@0")
     at.world.service.update("node-2", at.world.register("one"))
-    at.until(lambda: "held (DeploymentHeld)" in subjects(at))
+    at.until(lambda: "held: node-2 failed (DeploymentHeld)" in subjects(at))
     at.world.service.end(at.world.service.of("node-3")[0], LOST)
     at.wait(60)
     assert len(at.world.watcher.locked()) == len(voters(at, ":11")) == 3

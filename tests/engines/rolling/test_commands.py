@@ -104,7 +104,7 @@ def test_a_deployment_and_its_rollback(cluster, shape):
     at = cluster(shape)
     assert "tolerance never below" in at.run(0, f"{DEPLOY} --dry-run")
     assert at.world.first.status == "NONE"
-    assert "Node 3 done" in at.run(0, DEPLOY)
+    assert len(set(re.findall(r"stage (\S+) done", at.run(0, DEPLOY)))) == 3
     assert "Now running: sample:12 (3 tasks)" in at.message("deployed")
     assert "sample:12 voter locked until" in at.run(0, "status")
     said = at.run(0, "rollback --yes")
@@ -324,7 +324,8 @@ def test_the_picture_and_the_summary_show_the_nodes_and_the_steps(cluster, shape
     described = at.world.aws.operations["stepfunctions"]["describe_execution"](at.world.first.arn)
     events, running = at.history(), {**described, "status": "RUNNING", "stopDate": None}
     pictures = [drawn(seen(told(running, events[:end]))) for end in range(2, len(events), 4)]
-    for part in ("✔ Node 1", "waits for `quorumshift approve`", "to replace", "lock 10.1.0.1"):
+    new = "node-2" if shape == "static" else "arn:10.1.0.1"
+    for part in (f"✔ {new}", "waits for `quorumshift approve`", "to replace", f"lock {new}"):
         assert any(part in picture for picture in pictures), part
     whole = told(described, events)
     assert "again" not in "".join(one for one in whole.lines if one.startswith("raft"))
@@ -343,10 +344,11 @@ def test_the_report_has_the_steps_of_both_ways_and_keeps_each_name(cluster, shap
     last = {key: value for frame in story["frames"] for key, value in frame.items()}
     (turn,) = last["turns"]
     steps = [one["step"] for one in last["steps"]]
-    assert "release b2" in steps[: turn["done"]]
-    assert "release g1" in steps[turn["done"] :]
+    old, new = ("node-2", "node-2") if shape == "static" else ("10.0.0.2", "10.1.0.1")
+    assert any(re.fullmatch(f"release .*{old}", one) for one in steps[: turn["done"]])
+    assert any(re.fullmatch(f"release .*{new}", one) for one in steps[turn["done"] :])
     assert (story["nodeByNode"], "traffic" in last) == (True, False)
-    assert "10.0.0." not in html
+    assert not re.search(r"(?<!arn:)10\.0\.0\.", html)  # here a task's id is made of its address
     at.printed += "\n".join(frame.get("says", "") for frame in story["frames"])
 
 

@@ -158,7 +158,7 @@ def test_a_notice_that_names_tasks_of_a_service_concerns_no_other(cluster):
     notice = retirement(named, at.world.hub.now + WEEK, affectedEntities=entities)
     at.world.functions.send("Reconcile", notice)
     at.wait(60)
-    assert f"AWS retires {task.address}, and may stop it" in at.message(WAITS)
+    assert "AWS retires 0a0a0a, and may stop it" in at.message(WAITS)
 
 
 def test_an_approval_is_awaited_until_two_days_before_the_date(cluster):

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 
+from quorumshift.domain.cluster.naming import named, stable_names
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -14,7 +15,7 @@ from quorumshift.domain.cluster.observation import (
     Node,
     RaftRole,
 )
-from quorumshift.report.nodes import Nodes, stable_names
+from quorumshift.report.nodes import Nodes
 from tests.engines.rolling.terminal import terminal
 
 ARN = "arn:aws:ecs:us-east-1:123456789012:task/main/"
@@ -38,9 +39,9 @@ def test_a_node_keeps_the_name_of_its_service_when_a_task_restarts(shape, tmp_pa
 
 def test_in_one_service_status_and_plan_name_a_node_after_its_task(tmp_path):
     with terminal("double", tmp_path) as at:
-        named = tasks(at)
-        assert len(named) == 3
-        for name, task in named.items():
+        found = tasks(at)
+        assert len(found) == 3
+        for name, task in found.items():
             assert task.rpartition("/")[2].startswith(name)
             assert f"release {name} " in at.run(0, "plan")
 
@@ -78,6 +79,35 @@ def test_twins_and_nodes_without_a_task_are_told_apart():
 def test_ids_that_begin_alike_are_shown_in_full():
     tasks = {"a": f"{ARN}0123abcd", "b": f"{ARN}0123abef", "c": f"{ARN}4567abcd"}
     assert stable_names(tasks, {}) == {"a": "0123abcd", "b": "0123abef", "c": "4567ab"}
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("10.0.0.1 is down, and so is 10.0.0.12.", "zk-1 is down, and so is zk-2."),
+        ("10.0.0.1 (zk-1) leads", "zk-1 leads"),
+        ("10.0.0.123, 110.0.0.1 and 10.0.0.1:2181", None),
+        ("http://10.0.0.1/health", None),
+    ],
+)
+def test_an_address_in_a_sentence_becomes_a_name(text, expected):
+    assert named(text, {"10.0.0.1": "zk-1", "10.0.0.12": "zk-2"}) == (expected or text)
+
+
+def test_every_view_blames_the_node_that_has_crashed(tmp_path):
+    """node-1 leads, and node-2 goes first."""
+    with terminal("static", tmp_path, "bad:voter@0+120") as at:
+        at.somebody_deploys()
+        watched = at.run(3, "watch")
+        assert re.findall(r"stage (\S+) failed", watched) == ["node-2"]
+        _, subject, message = at.world.aws.messages[-1]
+        assert subject == "shop: rolled back: node-2 failed (VoterCrashed)"
+        happened, serves, then, *_ = message.splitlines()
+        assert happened.startswith("Rolled back (VoterCrashed): a new task of node-2 stopped")
+        assert serves.startswith("The cluster serves.")
+        assert re.match(r"Next: .*`quorumshift report --guard shop --region us-east-1`", then)
+        assert "ECS cluster: sample-cluster" in message
+        assert not re.search(r"Node \d|\b[bgx]\d\b", f"{watched} {message} {at.run(0, 'history')}")
 
 
 def test_in_a_report_a_task_at_a_used_address_gets_a_number_of_its_own():

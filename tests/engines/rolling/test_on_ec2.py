@@ -125,5 +125,5 @@ def test_a_zone_that_the_locks_keep_crowded_gets_one_deployment(
     at.wait(2 * HOUR)
     assert len(executions(at)) == count
     if crowded:
-        assert "10.0.0.1 and 10.0.0.2 share a zone" in at.world.first.given
+        assert "arn:10.0.0.1 and arn:10.0.0.2 share a zone" in at.world.first.given
         assert at.world.first.ended.at == "Deployed"

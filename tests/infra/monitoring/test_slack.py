@@ -73,7 +73,7 @@ def test_it_may_read_its_secret_and_nothing_else(snaketron: Template) -> None:
         f"arn:aws:sqs:us-east-1:123456789012:{NAMES.undelivered}"
     ]
     assert set(granted) == {
-        *("logs:CreateLogStream", "logs:PutLogEvents"),
+        *("logs:CreateLogStream", "logs:PutLogEvents", "kms:Decrypt"),
         *("xray:PutTelemetryRecords", "xray:PutTraceSegments"),
     }
     assert "VpcConfig" not in function, "from inside the VPC the internet costs a NAT gateway"

@@ -14,7 +14,6 @@ from quorumshift.names import RECOVER
 from quorumshift.states import SAVE_SNAPSHOT
 from tests.sample import FUNCTIONS_OF
 
-_READS_SECRET = (*READ_SECRET, "kms:Decrypt")
 _LAMBDA = (
     "Lambda itself does this with the function's role; in a rehearsal, functions are processes"
 )
@@ -59,7 +58,10 @@ _KEEPS = (
 EVERYWHERE: Mapping[str, str] = dict.fromkeys(TRACING, _LAMBDA)
 """Granted to every function."""
 
-IN_THE_NETWORK: Mapping[str, str] = dict.fromkeys(NETWORK_INTERFACES, _LAMBDA)
+IN_THE_NETWORK: Mapping[str, str] = {
+    **dict.fromkeys(NETWORK_INTERFACES, _LAMBDA),
+    "kms:Decrypt": "Secrets Manager itself does this, if the secret has a key of the team's own",
+}
 """Granted to functions that reach nodes."""
 
 _HEALTH: Mapping[str, str] = {"ecs:DescribeTaskDefinition": _UNCHECKED}
@@ -145,11 +147,11 @@ OWN: Mapping[str, Mapping[str, str]] = {
     },
     "MakeRoom": {
         **dict.fromkeys(_MAKES_ROOM, _REPLACES),
-        **dict.fromkeys(_READS_SECRET, _DATABASE),
+        **dict.fromkeys(READ_SECRET, _DATABASE),
     },
     "SaveSnapshot": {
         **dict.fromkeys(_SAVES, _SNAPSHOT),
-        **dict.fromkeys(_READS_SECRET, _SNAPSHOT),
+        **dict.fromkeys(READ_SECRET, _SNAPSHOT),
     },
     "PollDeployment": _LOCKS,
     "VerifyOutcome": {**_CLEANS_UP, **_LOCKS},
@@ -196,7 +198,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
     },
     "Recover": {
         **dict.fromkeys(_RECOVERS, _PERSON),
-        **dict.fromkeys(_READS_SECRET, _DATABASE),
+        **dict.fromkeys(READ_SECRET, _DATABASE),
     },
     "Reconcile": {
         **dict.fromkeys(("logs:CreateLogStream", "logs:PutLogEvents"), _NOTICE),
@@ -210,7 +212,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
         **_RESTORES,
         **dict.fromkeys(_CHANGES, _KEEPS),
         "logs:GetLogEvents": _HOOKED,
-        **dict.fromkeys(_READS_SECRET, _DATABASE),
+        **dict.fromkeys(READ_SECRET, _DATABASE),
         "sqs:SendMessage": _LETTERS,
     },
     "Watchdog": {

@@ -21,6 +21,7 @@ from typing import Any
 from awsstage.cloudwatch.embedded_metrics import extract_metrics
 from awsstage.core.calls import Calls
 from awsstage.core.patching import replace
+from awsstage.core.permissions import denial
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.core.wrapping import wrap
 from awsstage.lambdas.code import Unpacked
@@ -337,11 +338,13 @@ def _report(
         f"\tMemory Size: {function.memory_size} MB\tMax Memory Used: {answer.peak_mb} MB",
     ]
     logs = function.logs_backend
-    logs.ensure_log_group(environment.group)
-    logs.ensure_log_stream(environment.group, environment.stream)
-    now = int(time.time() * 1000)
-    events = [{"timestamp": now, "message": line} for line in lines]
-    logs.put_log_events(environment.group, environment.stream, events)
+    if not denial(function.role, environment.name, "logs:CreateLogGroup"):
+        logs.ensure_log_group(environment.group)
+    if environment.group in logs.groups:  # it may have been deleted with its stack
+        logs.ensure_log_stream(environment.group, environment.stream)
+        now = int(time.time() * 1000)
+        events = [{"timestamp": now, "message": line} for line in lines]
+        logs.put_log_events(environment.group, environment.stream, events)
     extract_metrics(lines)
     return "\n".join(lines)
 

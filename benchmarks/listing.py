@@ -1,0 +1,27 @@
+"""How long ``quorumshift list`` takes in a region with many guards."""
+
+from __future__ import annotations
+
+import time
+
+from benchmarks.page import Section, section, spread
+from tests.cli.test_list import Region
+
+GUARDS, CALL_SECONDS, GOAL_SECONDS, RUNS = 100, 0.05, 10.0, 5
+
+
+def measure(command: str) -> Section:
+    """The real command, against clients that only wait and answer."""
+    region, seconds = Region(GUARDS, CALL_SECONDS), []
+    for _ in range(RUNS):
+        began = time.perf_counter()
+        code, found = region.listed()
+        seconds.append(time.perf_counter() - began)
+        if code or len(found["guards"]) != GUARDS:
+            raise SystemExit(f"`list` has failed: {found}")
+    rows = [
+        (f"seconds for {GUARDS} guards, at {CALL_SECONDS * 1000:g} ms a call", spread(seconds)),
+        ("calls", f"{len(region.calls) // RUNS:,}"),
+    ]
+    missed = [f"`list` takes {GOAL_SECONDS:g} s or more"] * (max(seconds) >= GOAL_SECONDS)
+    return Section(section(command, rows), tuple(missed))
