@@ -111,8 +111,8 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups",
         ("doctor", "unlock"),
         "The bucket is `<name>-guard-<account>-<region>`. CloudFormation creates roles, functions "
-        "and the other resources with your credentials, so this is for an administrator. With "
-        "`environment.cloudformation_role`, `iam:PassRole` for that role is enough.",
+        "and the other resources with your credentials, or with "
+        "`environment.cloudformation_role`. `quorumshift policy install` prints the whole policy.",
     ),
     ("policy",): Needs("cloudformation:GetTemplate", note="Only with `--guard`."),
     ("probe",): Needs(

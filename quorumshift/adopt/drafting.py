@@ -62,7 +62,7 @@ def draft_of(seen: RunningService) -> str:
 def _opening(seen: RunningService) -> Iterator[str]:
     services = ",".join(one.service for one in seen.services)
     yield f"# Drafted by `quorumshift init --from-service {seen.cluster}/{services}`."
-    yield "# docs/configuration.md explains every key. `quorumshift doctor` says what is missing."
+    yield "# `quorumshift manual configuration` explains every key. `doctor` says what is missing."
     for sentence in to_do(seen):
         yield f"# TO DO: {' '.join(sentence.split())}"
     yield _key("format", FORMAT)
@@ -269,8 +269,8 @@ def _key(name: str, value: str | int | bool | tuple[str, ...]) -> str:
 
 
 _FRESH = """\
-# The service, its tasks, and how it is deployed. docs/configuration.md explains every key.
-# `quorumshift doctor` says what is missing.
+# The service, its tasks, and how it is deployed. `quorumshift manual configuration` explains every
+# key. `quorumshift doctor` says what is missing.
 format = 3
 
 [service]
@@ -295,7 +295,7 @@ image_tag = "v1"
 [service.secrets]
 
 # The kind of server, and its ports. For a Raft that is built into your service, read
-# docs/your-own-raft.md.
+# `quorumshift manual your-own-raft`.
 [raft]
 SERVER
 

@@ -202,7 +202,7 @@ class NodeProgress(TypedDict):
     ``superseded``: a later deployment took its place. Its ``ending`` is ``rolledBack``.
     ``held``: it was left unfinished, with all locks. Its ``ending`` is ``failed``.
     ``phase``: what it is doing, or how it has ended.
-    ``rule``: the rule that holds the next node (docs/rolling.md).
+    ``rule``: the rule that holds the next node (docs/guard.md).
     ``due``: the nodes that are due, in the order of their turns.
     """
 

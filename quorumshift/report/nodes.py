@@ -166,6 +166,18 @@ def as_shown(rows: Sequence[NodeRow]) -> list[NodeRow]:
     )
 
 
+def _one_for_each_node(rows: Sequence[NodeRow]) -> list[NodeRow]:
+    """The rows as shown. A static node that does not answer is seen twice, as a task and as a
+    member. Only its task is kept."""
+    rows = as_shown(rows)
+    twice = {row.name for row in rows if row.task} & {row.name for row in rows if not row.task}
+    return [
+        replace(row, readiness="down") if row.name in twice else row
+        for row in rows
+        if row.task or row.name not in twice
+    ]
+
+
 def node_rows(
     seen: ClusterObservation, policy: Policy, *, deploying: bool, why_released: str = ""
 ) -> tuple[NodeRow, ...]:
@@ -222,7 +234,7 @@ def node_table(
     Cells are shortened as far as ``width`` requires. Names never are, because commands take them:
     a name that is still too long gets a line of its own.
     """
-    lines = [_HEAD, *(_cells(row, row.address in assumed) for row in as_shown(rows))]
+    lines = [_HEAD, *(_cells(row, row.address in assumed) for row in _one_for_each_node(rows))]
     optional = {
         "revision": (row.revision for row in rows),
         "waits for": (row.waits_for for row in rows),
@@ -250,7 +262,7 @@ def aligned(cells: Sequence[Mapping[str, str]], columns: Sequence[str]) -> list[
 
 def lock_remarks(rows: Sequence[NodeRow]) -> list[str]:
     """Which votes have no lock and why, and which locks are not ours, a sentence each."""
-    rows = as_shown(rows)
+    rows = _one_for_each_node(rows)
     reasons: dict[str, list[str]] = {}
     for row in rows:
         if row.why_unlocked:

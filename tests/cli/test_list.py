@@ -72,12 +72,13 @@ class Region:
 
             return call
 
-        return SimpleNamespace(**{n: slow(n, one) for n, one in self._operations[service].items()})
+        its = self._operations.get(service, {})
+        return SimpleNamespace(**{name: slow(name, one) for name, one in its.items()})
 
     def listed(self):
         """Returns the exit code and the JSON."""
         with (
-            mock.patch("quorumshift.adapters.aws.account.Account", lambda *_: self),
+            mock.patch("quorumshift.adapters.aws.account.Account", return_value=self),
             contextlib.redirect_stdout(io.StringIO()) as printed,
         ):
             code = main(["list", "--output", "json"])

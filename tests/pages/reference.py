@@ -242,8 +242,8 @@ def permissions() -> str:
         f"{_needs(callers.ROLLING)}",
         f"{_codes(callers.WITHOUT_AWS)} need no account.",
         "## Functions",
-        "The stacks give each function a role with exactly its own actions, on the service's own "
-        "resources where IAM allows. `quorumshift synth` writes the whole policies, with the "
+        "With blue/green each function has a role with exactly its own actions, on the service's "
+        "own resources where IAM allows. `quorumshift synth` writes the whole policies, with the "
         "grants that depend on the configuration. These actions change something, with the engines "
         "`codedeploy` and `ecs`:",
         "\n".join(f"- {_actions(actions)}: {names}" for names, actions in changes.items()),

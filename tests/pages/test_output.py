@@ -9,12 +9,15 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift.cli.commands.manual import sections
 from quorumshift.cli.main import main
+from quorumshift.domain.messages import guard
 from tests.adapters.aws.api import refusal
 from tests.cli.test_adoption import run
 from tests.engines.rolling.accounts import RollingAccount
-from tests.engines.rolling.terminal import terminal
-from tests.pages.blocks import blocks, is_excerpt, shown
+from tests.engines.rolling.terminal import Terminal, terminal
+from tests.engines.rolling.test_overruling import hang
+from tests.pages.blocks import ROOT, blocks, is_excerpt, shown
 from tests.servers.declared.test_nodes import serving
 
 
@@ -41,11 +44,26 @@ def guarded(*, deploying_for=None, faults="", code=0):
     return play
 
 
-def before_a_retirement(lines, folder):
-    with terminal("static,asks", folder, "retire@0+604800") as at:
-        at.wait(60)
-        at.run(0, *lines)
-    return [at.printed.partition("\n")[2]]
+def after(*deeds, shape="static", faults=""):
+    """Each deed is done to a guarded cluster; a number is so many seconds that pass."""
+
+    def play(lines, folder):
+        printed = []
+        with terminal(shape, folder, faults) as at:
+            for deed in deeds:
+                deed(at) if callable(deed) else at.wait(deed)
+            for line in lines:
+                at.printed = ""
+                at.run(0, line)
+                printed.append(at.printed.partition("\n")[2])
+            at.world.watcher.wrong.clear()  # the page may have asked for a lost quorum
+        return printed
+
+    return play
+
+
+def hangs(*numbers):
+    return lambda at: hang(at, *(f"node-{number}" for number in numbers))
 
 
 def declared_node(lines, folder):
@@ -57,6 +75,8 @@ def declared_node(lines, folder):
     return [printed.getvalue().replace("127.0.0.1", "10.0.0.1")]
 
 
+RUNBOOK, CRASHES = "docs/runbook.md", "bad:voter@0+120"
+DEPLOYS, ENDS = Terminal.somebody_deploys, Terminal.until_ended
 BAKING = guarded(deploying_for=120)
 SITUATIONS = {
     ("README.md", "Guard a running cluster", "init"): before_the_guard,
@@ -67,10 +87,20 @@ SITUATIONS = {
     ("docs/rolling.md", "Deploy", "plan"): guarded(),
     ("docs/rolling.md", "Deploy", "watch"): guarded(deploying_for=1),
     ("docs/rolling.md", "The bake", "status"): BAKING,
-    ("docs/rolling.md", "When AWS is going to stop a node", "status"): before_a_retirement,
-    ("docs/rolling.md", "A bad version", "watch"): guarded(
-        deploying_for=1, faults="bad:voter@0+120", code=3
+    ("docs/guard.md", "When AWS is going to stop a node", "status"): after(
+        60, shape="static,asks", faults="retire@0+604800"
     ),
+    (RUNBOOK, "A deployment waits", "status"): BAKING,
+    (RUNBOOK, "A version was rolled back", "report"): after(DEPLOYS, ENDS, faults=CRASHES),
+    (RUNBOOK, "A version was rolled back", "status"): after(
+        DEPLOYS, ENDS, shape="static,hold", faults="bad:crashes@0"
+    ),
+    (RUNBOOK, "A node is down", "status"): after(hangs(3), 60),
+    (RUNBOOK, "The quorum is lost", "status"): after(hangs(2, 3), 60),
+    (RUNBOOK, "A hotfix must go out now", "resume"): after(DEPLOYS, 120),
+    (RUNBOOK, "A hotfix must go out now", "status"): after(hangs(1, 2, 3), DEPLOYS, 120),
+    (RUNBOOK, "The guard is broken", "status"): after(hangs(1, 2, 3), 60),
+    ("docs/rolling.md", "A bad version", "watch"): guarded(deploying_for=1, faults=CRASHES, code=3),
 }
 BLOCKS = {
     (one.page, one.heading, re.findall(r"\$ quorumshift (\w+)", one.text)[0]): one
@@ -88,6 +118,17 @@ def test_the_commands_print_what_the_page_shows(place, tmp_path, monkeypatch):
     lines, excerpts = zip(*shown(BLOCKS[place]), strict=True)
     for excerpt, printed in zip(excerpts, SITUATIONS[place](lines, tmp_path), strict=True):
         assert is_excerpt(excerpt, printed), printed
+
+
+def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tmp_path):
+    (shown_,) = (one for one in blocks() if (one.page, one.language) == (RUNBOOK, "text"))
+    with terminal("static", tmp_path, CRASHES) as at:
+        at.somebody_deploys()
+        at.until_ended()
+        assert at.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
+    named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
+    found = sections((ROOT / RUNBOOK).read_text())
+    assert [*found] == ["runbook", *named, guard.HOTFIX, guard.BROKEN]
 
 
 @pytest.mark.parametrize(

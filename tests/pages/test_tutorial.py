@@ -1,4 +1,4 @@
-"""Plays docs/tutorial.md against a rehearsal with a real etcd."""
+"""Plays docs/tutorial.md in the playground, with a real etcd."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -17,32 +18,40 @@ COMMAND = (sys.executable, "-m", "quorumshift.cli.main")
 
 
 @pytest.mark.slow
-def test_a_bad_version_is_rolled_back(tmp_path):
-    (_, name), _, init = in_block(PAGE, "1. Describe a cluster")
-    (rehearse,) = in_block(PAGE, "2. Deploy a bad version")
-    (folder := tmp_path / name).mkdir()
-    log, environment = tmp_path / "rehearsal.log", dict(os.environ)
+def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
+    (start,) = in_block(PAGE, "1. Start the playground")
+    log, environment = tmp_path / "playground.log", dict(os.environ)
 
-    def run(words):
+    def run(words, code=0):
         line = [*COMMAND, *words[1:]]
-        done = subprocess.run(line, cwd=folder, env=environment, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
+        done = subprocess.run(line, cwd=tmp_path, env=environment, capture_output=True, text=True)
+        assert done.returncode == code, done.stdout + done.stderr
         return done.stdout
 
-    run(init)
+    def step(heading, code=0):
+        return "".join(run(words, code) for words in in_block(PAGE, heading))
+
     with (
         log.open("w") as out,
-        subprocess.Popen([*COMMAND, *rehearse[1:]], cwd=folder, stdout=out, stderr=out) as process,
+        subprocess.Popen([*COMMAND, *start[1:]], cwd=tmp_path, stdout=out, stderr=out) as process,
+        ThreadPoolExecutor() as third_terminal,
     ):
         try:
-            until(lambda: "  logs: " in log.read_text() or process.poll() is not None, 300)
-            result = log.read_text()
-            assert process.poll() is None, result[-4000:]
-            environment |= re.findall(r"(AWS_\w+)=(\S+)", result)
-            (environment["QUORUMSHIFT_CONFIG"],) = re.findall(r"status --config (\S+)", result)
-            printed = "".join(map(run, in_block(PAGE, "3. Look at the cluster")))
+            until(lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 300)
+            assert process.poll() is None, log.read_text()
+            environment |= re.findall(r"(AWS_\w+)=(\S+)", log.read_text())
+            assert "Guarded: 3 of 3 voters are locked" in step("2. Install the guard")
+
+            good = third_terminal.submit(step, "3. Deploy a good version")
+            until(lambda: good.done() or "baking" in run(["quorumshift", "status"]), 300)
+            run(["quorumshift", "resume", "--skip", "baking", "--yes", "--no-wait"])
+            assert "Deployed" in good.result()
+
+            assert "Rolled back (TasksDoNotStart)" in step("4. Deploy a bad version", 3)
+            printed = step("5. Find out why")
         finally:
             process.terminate()
-    assert process.returncode == 3, result[-4000:]  # rolled back, and nothing was lost
-    assert len(re.findall(r"orders-\d:1 +(?:voter|leader) +locked", printed)) == 3, printed
-    assert (folder / "rollback.html").exists()
+    assert process.returncode == 0, log.read_text()
+    assert len(re.findall(r"node-\d:2 +(?:voter|leader) +locked", printed)) == 3, printed
+    assert "flag provided but not defined" in (tmp_path / "rollback.html").read_text()
+    assert "| The cluster serves." in log.read_text()

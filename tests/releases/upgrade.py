@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 import tomllib
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from unittest import mock
@@ -28,6 +29,10 @@ from tests.rehearsal.quick import quick
 
 SPEED = 30.0
 FIRST = "0.1.0"
+_RENAMED = {one: one for one in ("TASK_ADDRESS", "TASK_DIRECTORY", "INSTANCES")} | {
+    "CLUSTER_SIZE": "FOUNDERS"
+}
+"""What the stage of format 1 called its variables → what they are called today."""
 
 
 def version_of(checkout: Path) -> str:
@@ -39,10 +44,11 @@ class Upgrade(run.Rehearsal):
 
     def __init__(self, checkout: Path, folder: Path) -> None:
         theirs = replace(ETCD, configuration=checkout / "examples" / "etcd" / "quorumshift.toml")
-        super().__init__(Options(3, 20, 50, SPEED, None, quick(theirs, folder)))
-        self._checkout, self._folder = checkout, folder
-        self._version = version_of(checkout)
-        self._is_format_1 = not (checkout / "packages").exists()
+        file, self._is_format_1 = quick(theirs, folder), not (checkout / "packages").exists()
+        if self._is_format_1:  # it has no such alarm
+            file.write_text(file.read_text().replace("failed_percent = 100\n", ""))
+        super().__init__(Options(3, 20, 50, SPEED, None, file))
+        self._checkout, self._folder, self._version = checkout, folder, version_of(checkout)
         # 0.1.0 has no bootstrap, so its sample learns of its peers from the stage.
         self.ecs.stage_variables |= self._version == FIRST
 
@@ -58,7 +64,9 @@ class Upgrade(run.Rehearsal):
             **with_etcd(world.directory),
         }
         module = f"quorumshift{'.' if self._is_format_1 else '_'}rehearsal.service"
-        command = ["/usr/bin/env", path, sys.executable, "-m", module]
+        renamed = " ".join(f'QUORUMSHIFT_{old}="$AWSSTAGE_{new}"' for old, new in _RENAMED.items())
+        script = f'{renamed if self._is_format_1 else ""} exec "$@"'
+        command = ["/usr/bin/env", path, "sh", "-c", script, "sh", sys.executable, "-m", module]
         return push_program(world, repository, tag, command, says)
 
     def bring_up(self) -> None:
@@ -70,9 +78,10 @@ class Upgrade(run.Rehearsal):
             self.aws.lambdas.names_source = False
             return outputs
 
+        push = self._push if self._version == FIRST else Program.push  # later, a stock etcd
         with (
             mock.patch.object(run, "provision", provision_old),
-            mock.patch.object(Program, "push", self._push),
+            mock.patch.object(Program, "push", push),
         ):
             super().bring_up()
 
@@ -80,7 +89,9 @@ class Upgrade(run.Rehearsal):
         libraries, output = self._folder / "libraries", self._folder / "old.out"
         (libraries / "python").mkdir(parents=True)
         (libraries / "python" / "README").write_text("The functions use the test's own.\n")
-        given = ("--config", self.options.configuration, "--overrides", json.dumps(self.overrides))
+        known = (self._checkout / "docs" / "configuration.md").read_text()
+        overrides = {k: v for k, v in self.overrides.items() if k.rpartition(".")[2] in known}
+        given = ("--config", self.options.configuration, "--overrides", json.dumps(overrides))
         subprocess.run(
             [sys.executable, "-m", "infra", *given, "--libraries", libraries, "--output", output],
             cwd=self._checkout,
@@ -155,7 +166,8 @@ class Upgrade(run.Rehearsal):
 
 
 if __name__ == "__main__":
-    as_it_is = mock.patch.object(Program, "overrides", return_value={})  # for today's sample
-    with as_it_is, Upgrade(*map(Path, sys.argv[1:])) as upgrade:
+    as_it_is = mock.patch.object(Program, "overrides", return_value={})  # 0.1.0 lacks their keys
+    is_first = version_of(Path(sys.argv[1])) == FIRST
+    with as_it_is if is_first else nullcontext(), Upgrade(*map(Path, sys.argv[1:])) as upgrade:
         upgrade.world.events.listen(lambda event: print(event.text, file=sys.stderr, flush=True))
         upgrade.rehearse()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from quorumshift.domain.cluster.replacement import task_id
 
@@ -31,6 +31,16 @@ def stable_names(tasks: Mapping[str, str | None], services: Mapping[str, str]) -
         return service if sizes[service] == 1 else f"{service}/{ids[task]}"
 
     return {at: name(at, task) for at, task in tasks.items()}
+
+
+def services_of_absent(members: Collection[str], services: Collection[str]) -> dict[str, str]:
+    """Return member → service, where that is clear. A static member is listed by its DNS name
+    while it does not answer. ``services``: those of which no task is seen to vote."""
+    if len(members) == len(services) == 1:
+        return dict(zip(members, services, strict=True))
+    by_label = {one.lower(): one for one in services}
+    labels = ((one, one.partition(".")[0].lower()) for one in members)
+    return {member: by_label[label] for member, label in labels if label in by_label}
 
 
 def short_ids(tasks: set[str]) -> dict[str, str]:

@@ -33,7 +33,7 @@ class Policy:
     """How long to wait for an election or a catch-up; a large database needs longer."""
     lock_minutes: int = 360
     """How long a vote lock lasts unless it is renewed. For half of this time AWS may be unreachable
-    without loss of a vote."""
+    without loss of a vote. With rolling deployments the default is 2,880."""
     bake_before_majority: bool = False
     """Pause the handover at the last point at which the quorum does not need green."""
     allow_unlocked: bool = False

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from quorumshift.domain.cluster.naming import named, short_ids, stable_names
+from quorumshift.domain.cluster.naming import named, services_of_absent, short_ids, stable_names
 from quorumshift.domain.deployment.poll import DeploymentAssessment
 from quorumshift.domain.deployment.progress import DeploymentStage, StageStatus
 from quorumshift.domain.text import and_list
@@ -55,14 +55,12 @@ def _of_tasks(seen: Observation) -> dict[str, Label]:
 
 
 def _of_absent(seen: Observation, found: Mapping[str, Label]) -> dict[str, Label]:
-    """A static member is listed by its DNS name while it does not answer. If only one service has
-    no voter, it is that one's."""
     voters = seen.facts.observation.voters
     absent = [node.address for node in voters if node.address not in found]
     voting = {found[node.address].node for node in voters if node.address in found}
     others = [one.name for one in seen.services if one.name not in voting]
-    is_clear = len(seen.services) > 1 and len(absent) == len(others) == 1
-    return {absent[0]: Label(others[0])} if is_clear else {}
+    homes = services_of_absent(absent, others) if len(seen.services) > 1 else {}
+    return {member: Label(service) for member, service in homes.items()}
 
 
 def blamed(poll: Poll) -> list[str]:

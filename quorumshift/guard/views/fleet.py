@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, cast
 
 from quorumshift.cli.service import Cluster, Service
-from quorumshift.domain.cluster.naming import stable_names
-from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.naming import services_of_absent, stable_names
+from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.facts import derive_facts
@@ -103,7 +103,15 @@ def with_services(
     revisions = service.service.revisions()
     tasks = {row.address: row.task for row in rows}
     names = stable_names(tasks, owners if service.settings.services else {})
-    named = (replace(row, stable_name=names[row.address]) for row in rows)
+    voters = [row for row in rows if row.standing is RaftRole.VOTER]
+    absent = [row.address for row in voters if not row.task]
+    others = {*service.settings.services} - {owners.get(str(row.task)) for row in voters}
+    homes = {} if service.settings.manages_members else services_of_absent(absent, others)
+    names |= homes
+    named = (
+        replace(row, stable_name=names[row.address], service=homes.get(row.address, ""))
+        for row in rows
+    )
     return tuple(
         replace(row, service=owners[row.task], revision=short(revisions.get(row.address)))
         if row.task in owners

@@ -17,6 +17,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.report.nodes import Nodes
 from tests.engines.rolling.terminal import terminal
+from tests.engines.rolling.test_overruling import hang
 
 ARN = "arn:aws:ecs:us-east-1:123456789012:task/main/"
 
@@ -92,6 +93,16 @@ def test_ids_that_begin_alike_are_shown_in_full():
 )
 def test_an_address_in_a_sentence_becomes_a_name(text, expected):
     assert named(text, {"10.0.0.1": "zk-1", "10.0.0.12": "zk-2"}) == (expected or text)
+
+
+@pytest.mark.parametrize("hung", [("node-3",), ("node-2", "node-3")])
+def test_a_static_node_that_hangs_has_one_row(hung, tmp_path):
+    with terminal("static", tmp_path) as at:
+        hang(at, *hung)
+        shown = at.run(0, "status")
+        assert tuple(re.findall(r"(node-\d) 10\S+ - sample:11 down locked", shown)) == hung
+        assert not re.search("sample.local|has stopped", shown)
+        at.world.watcher.wrong.clear()
 
 
 def test_every_view_blames_the_node_that_has_crashed(tmp_path):

@@ -1,4 +1,4 @@
-# The unmodified Vault. To upgrade it, change this version; docs/vault.md says how to deploy that.
+# The unmodified Vault. To upgrade it, change this version; `quorumshift manual vault` says how to deploy that.
 FROM hashicorp/vault:2.0.1
 
 USER root
