@@ -57,7 +57,7 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
     names = {row.address: row.stable_name for row in nodes if row.stable_name}
     due = from_json(DuePlan, found["due"]).text if found.get("due") else ""
     rows = [
-        ("service", found["service"]),
+        ("service", "" if len({row.service for row in nodes} - {""}) > 1 else found["service"]),
         (
             "deploys" if "hold" in found and found["deployment"] else "revision",
             _revision(found["serving"]),

@@ -116,6 +116,9 @@ def titled(document: Document) -> str:
     """Return the title with the new revision and, after a rollback, the one that serves again."""
     revision = table(document, "revision")
     old, new = (short(revision.get(key)) for key in ("from", "to"))
+    services = table(document, "nodeByNode").get("services") or ()
+    if len(services) > 1 and new.partition(":")[0] in services:  # it would seem to blame that node
+        return title(document, what(document["request"]))
     about = new or what(document["request"])
     if new and old not in ("", new) and head(document) == HEADS[ExecutionResult.ROLLED_BACK]:
         about = f"{new}, back to {old}"

@@ -133,7 +133,8 @@ class Upgrade(run.Rehearsal):
     def update(self) -> None:
         """Update the stacks to today's. The traffic must stay where it is."""
         serving = self.serving()
-        assert self.release() == (None if self._version == FIRST else self._version)
+        if not self._is_format_1:  # ECS refuses how its functions ask for task sets
+            assert self.release() == (None if self._version == FIRST else self._version)
         outputs = provision(self.world, self._assembly({}))
         assert outputs["DeploymentVersion"] == VERSION
         assert (self.release(), self.serving()) == (VERSION, serving)

@@ -341,7 +341,7 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
     "AWS::Lambda::Function": (
         frozenset(
             {
-                *("Code", "Description", "Environment", "Layers", "Role"),
+                *("Code", "Description", "Environment", "Handler", "Layers", "Role"),
                 *("MemorySize", "Timeout", "VpcConfig", _RESERVED),
             }
         ),

@@ -19,6 +19,11 @@ from quorumshift_rehearsal.service.node import CLIENT_PORT, PEER_PORT
 from quorumshift_rehearsal.stock.base import StockServer
 
 _VOLUME = "/srv"
+_TO_START = (
+    *("ecr:GetAuthorizationToken", "ecr:BatchCheckLayerAvailability", "ecr:BatchGetImage"),
+    *("ecr:GetDownloadUrlForLayer", "logs:CreateLogStream", "logs:PutLogEvents"),
+)
+"""What AWS's managed policy for execution roles allows."""
 
 
 def create_network(world: World) -> Network:
@@ -44,9 +49,10 @@ def create_network(world: World) -> Network:
     _create_way_out(ec2, vpc, subnets)
     tasks = {"Service": "ecs-tasks.amazonaws.com"}
     trust = {"Statement": [{"Effect": "Allow", "Principal": tasks, "Action": "sts:AssumeRole"}]}
-    role = world.client("iam").create_role(
-        RoleName="execution", AssumeRolePolicyDocument=json.dumps(trust)
-    )
+    iam, may = world.client("iam"), {"Effect": "Allow", "Action": _TO_START, "Resource": "*"}
+    role = iam.create_role(RoleName="execution", AssumeRolePolicyDocument=json.dumps(trust))
+    policy = json.dumps({"Version": "2012-10-17", "Statement": [may]})
+    iam.put_role_policy(RoleName="execution", PolicyName="start", PolicyDocument=policy)
     return Network(vpc, subnets, group["GroupId"], role["Role"]["Arn"])
 
 
