@@ -305,7 +305,7 @@ class _Script:
     def _drain(self, old: str) -> None:
         voters = sorted(_voters(self._now))
         report = self._raft.observe(voters).reports.get(old)
-        if StepKind.DRAIN in self._requests:
+        if self._requests & {StepKind.DRAIN, StepKind.TRANSFER}:
             cast("Draining", self._raft).drain(old, voters)
         elif report and report.sole_copies:
             cast("Draining", self._raft).drain(report.raft_id, voters)

@@ -13,7 +13,7 @@ fail() {
     exit 1
 }
 
-from_conda() { # NAME VERSION..., the oldest first
+from_conda() { # NAME VERSION..., the oldest first; $beside: one more package
     local name=$1 version installer
     shift
     for version in "$@"; do
@@ -22,9 +22,19 @@ from_conda() { # NAME VERSION..., the oldest first
             fail "$name comes from conda-forge; put micromamba or conda on the PATH."
         echo "quorumshift: fetching $name $version"
         "$installer" create --quiet --yes --prefix "$folder/$name-$version" \
-            --override-channels --channel conda-forge "$name=$version"
+            --override-channels --channel conda-forge "$name=$version" ${beside:+"$beside"}
     done
     ln -sf "../$name-$version/bin/$name" "$folder/bin/$name"
+}
+
+from_pypi() { # NAME VERSION EXTRAS
+    local home=$folder/$1-$2
+    if [ ! -x "$home/bin/$1" ]; then
+        echo "quorumshift: fetching $1 $2"
+        python3 -m venv "$home"
+        "$home/bin/pip" install --quiet --disable-pip-version-check "$1[$3]==$2"
+    fi
+    ln -sf "../$1-$2/bin/$1" "$folder/bin/$1"
 }
 
 debian_mirror() {
@@ -66,7 +76,7 @@ with_apt() { # PACKAGE
     DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "$1" >/dev/null
 }
 
-[ $# -gt 0 ] || set -- zookeeper nats consul nomad vault rabbitmq opensearch
+[ $# -gt 0 ] || set -- zookeeper nats consul nomad vault rabbitmq opensearch patroni
 for wanted in "$@"; do
     case $wanted in
     zookeeper)
@@ -78,7 +88,11 @@ for wanted in "$@"; do
     nomad) from_conda nomad 1.7.7 1.9.7 1.11.3 ;;
     vault) from_conda vault 1.21.4 2.0.1 ;;
     rabbitmq) from_conda rabbitmq-server 4.1.3 4.2.5 ;;
-    opensearch) from_conda opensearch 3.5.0 ;;
+    opensearch)
+        beside=openjdk=21 from_conda opensearch 2.19.1 # it does not start with a later Java
+        from_conda opensearch 3.5.0
+        ;;
+    patroni) from_pypi patroni 4.1.5 etcd3,psycopg3 ;;
     opentofu) scripts/tofu.sh ;;
     chromium) command -v chromium google-chrome >/dev/null || with_apt chromium ;;
     *) fail "scripts/servers.sh cannot install $wanted; add it there." ;;

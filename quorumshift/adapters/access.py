@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any, NoReturn
 
-from quorumshift.adapters.connection import PLAIN, Security
+from quorumshift.adapters.connection import PLAIN, Security, accept_patterns, is_pattern
 from quorumshift.domain.errors import MissingResource, Transient
 
 _FRESH_SECONDS = 300.0
@@ -125,6 +125,8 @@ class Access:
                     f"({reason}); ca, certificate and key are texts in PEM, with their first and "
                     "last lines, and the key has no passphrase"
                 ) from None
+            if tls and is_pattern(self._name):
+                accept_patterns(tls, self._name)
             tokens = (f"Bearer {one.token}" if one.token else "" for one in found.logins)
             self.known, self.security = found, Security(tls, self._name, *tokens)
         self._fresh_until = time.monotonic() + _FRESH_SECONDS

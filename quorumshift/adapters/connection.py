@@ -17,7 +17,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 LONGEST_TEXT = 160
 """How many characters of a node's response a message quotes."""
@@ -66,8 +66,9 @@ class Security:
     """How a request is protected.
 
     ``tls``: verifies the server; ``None``: no TLS.
-    ``name``: what the server's certificate must name; empty: its address.
-    ``token``: the header ``Authorization``; empty: none is sent.
+    ``name``: what the server's certificate must name; empty: its address. If ``tls`` checks no
+    name, these are patterns with commas between them, of which one must fit.
+    ``token``: the value of ``header``; empty: none is sent.
     ``old_token``: is sent instead if the server refuses ``token``.
     """
 
@@ -75,6 +76,47 @@ class Security:
     name: str = ""
     token: str = field(default="", repr=False)
     old_token: str = field(default="", repr=False)
+    header: str = "Authorization"
+
+    @property
+    def has_patterns(self) -> bool:
+        """Whether each node may have a name of its own."""
+        return is_pattern(self.name)
+
+
+def is_pattern(name: str) -> bool:
+    """Whether ``raft.tls_name`` stands for several names."""
+    return "*" in name or "," in name
+
+
+def fitting_name(connection: ssl.SSLSocket | ssl.SSLObject, patterns: str) -> str:
+    """Return the name in a verified certificate that fits. A ``*`` never stands for a dot. Raises
+    ``Untrusted``."""
+    listed: Any = (connection.getpeercert() or {}).get("subjectAltName", ())
+    names = [value for kind, value in listed if kind == "DNS"]
+    each = (re.escape(one).replace(r"\*", r"[^.]*") for one in patterns.split(","))
+    wanted = re.compile("|".join(each), re.I)
+    if found := next(filter(wanted.fullmatch, names), ""):
+        return found
+    has = ", ".join(names)[:LONGEST_TEXT] or "no host"
+    raise Untrusted(f"its certificate is not trusted: it names {has}, and not {patterns}")
+
+
+def accept_patterns(tls: ssl.SSLContext, patterns: str) -> None:
+    """Have a context compare the server's name with patterns. ``connect`` does that for a socket,
+    and this class for a client of asyncio, before it sends anything."""
+
+    class Named(ssl.SSLObject):
+        def do_handshake(self) -> None:
+            super().do_handshake()
+            try:
+                fitting_name(self, patterns)
+            except Untrusted as error:
+                refusal = ssl.SSLCertVerificationError(str(error))
+                refusal.verify_message = str(error).partition(": ")[2]
+                raise refusal from None
+
+    tls.check_hostname, tls.sslobject_class = False, Named
 
 
 PLAIN = Security()
@@ -134,7 +176,14 @@ def connect(host: str, port: int, seconds: float, security: Security) -> socket.
             return connection
         with connection:  # wrapping detaches it
             connection.settimeout(deadline.timeout())
-            return security.tls.wrap_socket(connection, server_hostname=security.name or host)
+            name = None if security.has_patterns else security.name or host
+            secured = security.tls.wrap_socket(connection, server_hostname=name)
+        with contextlib.ExitStack() as unless_trusted:
+            unless_trusted.enter_context(secured)
+            if security.has_patterns:
+                fitting_name(secured, security.name)
+            unless_trusted.pop_all()
+        return secured
     except ssl.SSLCertVerificationError as error:
         raise Untrusted(f"its certificate is not trusted: {error.verify_message}", error) from None
     except (ssl.SSLEOFError, ssl.SSLZeroReturnError) as error:  # which of them depends on OpenSSL
@@ -161,6 +210,15 @@ def _reason(error: Exception, seconds: float) -> str:
     if isinstance(error, OSError) and error.strerror:
         return error.strerror.lower()
     return str(error)[:LONGEST_TEXT] or type(error).__name__
+
+
+def name_at(address: str, port: int, seconds: float, security: Security) -> str:
+    """Return the name that a node's certificate must have, for a client that takes no pattern.
+    Raises ``NotSent``."""
+    if not security.has_patterns:
+        return security.name
+    with connect(*endpoint(address, port), seconds, security) as connection:
+        return fitting_name(cast("ssl.SSLSocket", connection), security.name)
 
 
 def speaks_tls(address: str, port: int, seconds: float) -> bool:

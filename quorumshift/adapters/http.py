@@ -165,7 +165,7 @@ def _exchange(  # those of request
     deadline, connect_seconds, reply_seconds = limits
     seconds = deadline.seconds
     host, port = endpoint(address, port)
-    sent = {**(headers or {}), **({"Authorization": security.token} if security.token else {})}
+    sent = {**(headers or {}), **({security.header: security.token} if security.token else {})}
     connection = http.client.HTTPConnection("", port)
     connection.host, connection.default_port = host, 443 if security.tls else 80
     idle = pool.take(address) if pool else None

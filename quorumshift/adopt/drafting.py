@@ -1,6 +1,6 @@
 """Writes a first ``quorumshift.toml``, from a name or from a running service.
 
-Nothing is guessed: what could not be read becomes a comment in the draft.
+What could not be read becomes a comment in the draft. A guessed server is marked, for ``doctor``.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping
 
 from quorumshift import registry
 from quorumshift.adapters.aws.ecs.instances import FIRST_DYNAMIC, LAST_DYNAMIC
-from quorumshift.adopt import presets
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
@@ -25,6 +24,7 @@ _LONGEST_WAIT_BY_ECS = 1380
 _LONGEST_GRACE = 3600
 _SPARE_MINUTES = 120
 """The part of a deadline that is reserved for green's start and for the handover."""
+_GUESSED = "guessed = true # TO DO: check this table, and then remove this line"
 
 
 def draft(name: str) -> str:
@@ -43,7 +43,7 @@ def draft_of(seen: RunningService) -> str:
         ("adopt", _adopt(seen)),
         ("adopt.secrets", _secrets(seen)),
         ("names", _names(seen)),
-        (None, [presets.text(seen.preset, seen.name).strip()]) if seen.preset else _raft(seen),
+        (None, [_declared(seen)]) if seen.preset else _raft(seen),
         ("load_balancer", _balancer(seen)),
         ("images", _images(seen)),
         ("deployment", _deployment(seen)),
@@ -202,12 +202,17 @@ def _images(seen: RunningService) -> Iterator[str]:
         yield _key("allow", (seen.repository,))
 
 
+def _declared(seen: RunningService) -> str:
+    marked = f"[raft]\n{_GUESSED}\n" if seen.is_guessed else "[raft]\n"
+    return seen.declaration.replace("[raft]\n", marked, 1).strip()
+
+
 def _raft(seen: RunningService) -> tuple[str, list[str]]:
     unknown = [] if seen.server_kind else [f"# port = {Raft().port}"]
     own = registry.server_kind(seen.dialect).own_keys
     needed = (*own.drafted, *(() if seen.siblings else own.drafted_if_managed))
     lines = (one.replace("NAME", seen.name) for one in needed)
-    return "raft", [*_server_keys(seen.dialect), *lines, *unknown]
+    return "raft", [*_server_keys(seen.dialect), *lines, *unknown, *[_GUESSED] * seen.is_guessed]
 
 
 def _server_keys(kind: str) -> Iterator[str]:
@@ -238,6 +243,8 @@ def _deployment(seen: RunningService) -> Iterator[str]:
     if seen.rolls:
         yield _key("engine", "rolling")
         yield f"{_key('roll_back_others', True)} # a bad version, whoever deployed it"
+        if (needed := seen.nodes * Deployment().node_minutes) > Deployment().deadline_minutes:
+            yield _key("deadline_minutes", needed)
         return
     has, usual = seen.safeguards, Deployment()
     by_ecs = seen.controller == "ECS" and len(seen.groups) == 2

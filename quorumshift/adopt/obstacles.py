@@ -14,7 +14,7 @@ from quorumshift.adopt import presets
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import OWN_ALARMS
 from quorumshift.config.load_balancer import passes_success, passes_success_only
-from quorumshift.config.service import looks_secret
+from quorumshift.config.service import MOST_NODES, looks_secret
 from quorumshift.domain.deployment.appspec import TOO_MANY_ALARMS
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
 from quorumshift.domain.deployment.percentages import Percentages, complaints
@@ -30,10 +30,15 @@ SECRETS_MANAGER = ":secretsmanager:"
 
 def refuse_unsupported(seen: RunningService) -> None:
     """Raise ``InvalidRequest`` with all reasons why no file can describe this service."""
-    if seen.chosen and not seen.siblings:
+    if seen.chosen and not seen.rolls:
         raise InvalidRequest(
-            f"--server {seen.chosen} needs one service for each node, because a node must come "
-            "back as itself; name them all. Nothing was written"
+            f"--server {seen.chosen} needs rolling deployments, and {seen.service} shifts traffic. "
+            "Nothing was written"
+        )
+    if seen.preset and seen.nodes > MOST_NODES:
+        raise InvalidRequest(
+            f"{and_list([one.service for one in seen.services])}: {seen.nodes} nodes are more than "
+            f"the {MOST_NODES} that one guard takes. Nothing was written"
         )
     for one in seen.services:
         if reasons := [*_unsupported(one)]:
@@ -42,7 +47,9 @@ def refuse_unsupported(seen: RunningService) -> None:
                 "Describe a new service with `quorumshift init --name NAME`, and move to it "
                 "(docs/adopting.md)"
             )
-        if seen.siblings and (not one.rolls or one.desired != 1):
+        if seen.siblings and not (
+            one.rolls and (one.desired == 1 or (seen.preset and one.desired))
+        ):
             why = f"it wants {one.desired} tasks" if one.rolls else "it has no rolling deployments"
             raise InvalidRequest(
                 f"{one.service} cannot be adopted as one of several services: {why}. Nothing was "
@@ -103,22 +110,23 @@ def _service(seen: RunningService) -> Iterator[str]:
         yield f"service.name: it is {seen.name}, because {seen.neighbour} has a guard {seen.stem}"
     elif seen.name != seen.stem:
         yield f"service.name: {seen.stem} is too long or has other characters, so it was changed"
-    if seen.nodes not in COUNTS:
+    if seen.nodes < 2 if seen.preset else seen.nodes not in COUNTS:
+        counts = f"2 to {MOST_NODES}" if seen.preset else "3, 5, 7 or 9"
         others = (
             "; if each node has a service, name them all"
             if seen.rolls and seen.desired == 1
             else ""
         )
-        yield f"service.desired_count: it is {seen.nodes} now, but must be 3, 5, 7 or 9{others}"
+        yield f"service.desired_count: it is {seen.nodes} now, but must be {counts}{others}"
 
 
 def _percentages(seen: RunningService) -> Iterator[str]:
     automatic = registry.server_kind(seen.dialect).full_capabilities.automatic_promotion
-    static = bool(seen.siblings)
+    static, beside = bool(seen.siblings or seen.preset), bool(seen.preset and not seen.siblings)
     each = {
-        one.service: Percentages(one.described, one.desired, static, automatic).judge()
+        one.service: Percentages(one.described, one.desired, static, automatic, beside).judge()
         for one in seen.services
-        if one.rolls
+        if one.rolls and seen.nodes > beside
     }
     yield from complaints(each)
 
@@ -232,8 +240,15 @@ def _containers(seen: RunningService) -> Iterator[str]:
         yield (
             "raft.dialect and raft.port: no image or port is a known server's, so the file is for "
             f"a Raft of your own; say how to query the nodes ({OWN_RAFT_PAGE}), or name the server"
-            + ("; for any other one, draft it with --server other" if seen.siblings else "")
         )
+    elif seen.is_guessed and seen.preset == presets.OTHER:
+        yield (
+            "raft.guessed: no server was recognised, so this one is declared; make sure that ready "
+            "says no until a node has caught up (docs/any-server.md). For a Raft of your own, read "
+            + OWN_RAFT_PAGE
+        )
+    elif seen.is_guessed:
+        yield f"raft.guessed: only a port speaks for {seen.recognised.server}; check [raft]"
     yield from presets.caveats(seen.preset)
     app = seen.app
     if app is None:

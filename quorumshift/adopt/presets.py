@@ -1,7 +1,7 @@
 """Finds the presets: a file for each declared server, which ``init`` copies.
 
-Its first line lists the last parts of the server's usual images' names. ``NAME`` stands for
-``service.name``.
+Its first line lists the signs by which ``recognition`` knows the server. ``NAME`` stands for
+``service.name``. It may have a section for nodes with volumes, and one for nodes without.
 """
 
 from __future__ import annotations
@@ -13,6 +13,10 @@ from quorumshift import registry
 
 UNTESTED = "NOT TESTED"
 """Begins a comment in a preset that has never run against its server."""
+OTHER = "other"
+_SECTIONS = re.compile(
+    r"# With volumes:\n(.*)# On disks that end with their tasks:\n(.*)# In both cases:\n", re.S
+)
 _FOLDER = Path(__file__).parents[2].joinpath(*registry.SERVERS[registry.ANY_SERVER].split("."))
 _FILE = """\
 # Guards a running cluster with one ECS service for each node.
@@ -50,14 +54,25 @@ def names() -> tuple[str, ...]:
     return tuple(sorted(file.stem for file in (_FOLDER / "presets").glob("*.toml")))
 
 
-def of_image(image: str) -> str:
-    """Return the preset for the last part of an image's name; empty: there is none."""
-    return next((one for one in names() if image in _read(one)[0].split()[2:]), "")
+def signs(server: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the names of a server's images and programs, and how its own variables begin."""
+    images, variables = (part.partition(":")[2].split() for part in _read(server)[0].split(";"))
+    return tuple(images), tuple(variables)
 
 
-def text(server: str, name: str) -> str:
+def text(server: str, name: str, *, empty_disks: bool = False) -> str:
     """Return a preset's tables, for the service ``name``."""
-    return re.sub(r"\bNAME\b", name, _read(server)[2])
+    chosen = _SECTIONS.sub(lambda found: found[1 + empty_disks], _read(server)[2])
+    return re.sub(r"\bNAME\b", name, chosen)
+
+
+def for_unknown(name: str, port: int, peer_port: int, ready: str) -> str:
+    """Return the preset ``other`` with these ports and this line, as far as they are known."""
+    found = text(OTHER, name)
+    if port:
+        found = found.replace("port = 8080 #", f"port = {port} #")
+        found = found.replace("peer_port = 8081 #", f"peer_port = {peer_port} #")
+    return found.replace('ready = "/ready"', ready, 1) if ready else found
 
 
 def whole_file(server: str, name: str) -> str:

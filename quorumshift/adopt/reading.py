@@ -15,19 +15,19 @@ from quorumshift.adapters.aws.ecs.instances import EcsInstances, host_ports
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
 from quorumshift.adapters.aws.guards import read_guard
 from quorumshift.adapters.aws.listeners import weights
+from quorumshift.adopt.recognition import container_of
 from quorumshift.adopt.running_service import (
-    RunningContainer,
     RunningListener,
     RunningService,
     Safeguards,
     short_name,
 )
-from quorumshift.doctor.service import mapped_ports
 from quorumshift.doctor.traffic import catches_all, used_groups
 from quorumshift.domain.deployment.existing_service import hook_roles, listener_of
 from quorumshift.domain.deployment.strategy import minutes_in_all, strategy_of
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import EcrRegistry
+from quorumshift.guard.fitness import keeps_data
 
 T = TypeVar("T")
 Json = Mapping[str, Any]
@@ -85,12 +85,14 @@ class ServiceReader:
         return self._of_ecs(seen, service, target.get("advancedConfiguration") or {})
 
     def _in_place(self, seen: RunningService, service: Json, target: Json) -> RunningService:
-        """A load balancer of any kind stays as it is, so it only tells the VPC."""
+        """A load balancer of any kind stays as it is. It tells the VPC, and a health check."""
+        group: dict[str, Any] = {}
 
         def vpc() -> str:
             if arn := target.get("targetGroupArn"):
                 groups = self.ask("elbv2").describe_target_groups(TargetGroupArns=[arn])
-                return str(groups["TargetGroups"][0]["VpcId"])
+                group.update(groups["TargetGroups"][0])
+                return str(group["VpcId"])
             found = self.ask("ec2").describe_subnets(SubnetIds=[seen.subnets[0]])
             return str(found["Subnets"][0]["VpcId"])
 
@@ -104,6 +106,7 @@ class ServiceReader:
             if seen.subnets or target
             else "",
             safeguards=Safeguards(alarms=has.alarms, alarms_off=has.alarms_off),
+            target_check=_target_check(group),
         )
 
     def alike(self, seen: RunningService) -> list[str]:
@@ -153,12 +156,17 @@ class ServiceReader:
             return dict(asked["taskDefinition"])
 
         found = self.attempt("its task definition", read, {})
-        containers = [_container(one, target) for one in found.get("containerDefinitions") or ()]
+        port = int(target.get("containerPort") or 0)
+        containers = [
+            container_of(one, port if one["name"] == target.get("containerName") else 0)
+            for one in found.get("containerDefinitions") or ()
+        ]
         return replace(
             seen,
             family=str(found.get("family") or ""),
             network_mode=str(found.get("networkMode") or "bridge") if found else "",
             host_ports=host_ports(found),
+            has_volume=not found or keeps_data(found),
             cpu=_number(found.get("cpu")),
             memory=_number(found.get("memory")),
             task_role=str(found.get("taskRoleArn") or ""),
@@ -356,6 +364,13 @@ def _safeguards(has: Json) -> Safeguards:
     )
 
 
+def _target_check(group: Json) -> tuple[int, str]:
+    codes = str((group.get("Matcher") or {}).get("HttpCode") or "")
+    is_usable = group.get("HealthCheckProtocol") == "HTTP" and codes.startswith("200")
+    path = str(group.get("HealthCheckPath") or "")
+    return (_number(group.get("HealthCheckPort")), path) if is_usable else (0, "")
+
+
 def _named(listener: Json) -> Mapping[str, int]:
     return weights(listener.get("DefaultActions") or ())
 
@@ -390,20 +405,6 @@ def _left_behind(
             yield f"rule {rule['Priority']} of {where}"
         elif not hidden:
             yield where
-
-
-def _container(found: Json, target: Json) -> RunningContainer:
-    gets_requests = found["name"] == target.get("containerName")
-    return RunningContainer(
-        name=str(found["name"]),
-        port=int(target.get("containerPort") or 0) if gets_requests else 0,
-        image=str(found.get("image") or ""),
-        ports=tuple(sorted(mapped_ports(found))),
-        environment={one["name"]: one.get("value", "") for one in found.get("environment") or ()},
-        secrets={one["name"]: one["valueFrom"] for one in found.get("secrets") or ()},
-        stop_seconds=int(found.get("stopTimeout") or 0),
-        optional=found.get("essential") is False,
-    )
 
 
 def _number(text: object) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import tomllib
 from collections.abc import Mapping
@@ -10,58 +11,13 @@ from typing import Any
 
 from quorumshift import registry
 from quorumshift.adopt import presets
-from quorumshift.config.schema import rooms
+from quorumshift.adopt.recognition import Recognised, RunningContainer, recognise
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
-from quorumshift.domain.request.images import EcrRegistry, private_registry, repository_of
+from quorumshift.domain.request.images import EcrRegistry, repository_of
 from quorumshift.names import HOOKS, Names, kebab
 
 _LONGEST_NAME = 25
-_SIDECAR = re.compile(
-    r"nginx|envoy|haproxy|traefik|caddy|httpd|proxy|fluent|firelens|log.?router|datadog|newrelic"
-    r"|xray|otel|collector|cloudwatch|sidecar",
-    re.I,
-)
-"""Words in a container's or image's name that mark the container as a sidecar."""
-
-
-@dataclass(frozen=True, slots=True)
-class RunningContainer:
-    """A container of the revision that serves.
-
-    ``name``: the container's.
-    ``port``: the port on which it gets the load balancer's requests; 0: it gets none.
-    ``image``: its image.
-    ``ports``: all ports that it maps.
-    ``environment``: its plain variables.
-    ``secrets``: variable → name, ARN, or ARN and key as ECS writes them.
-    ``stop_seconds``: from SIGTERM to SIGKILL; 0: not set.
-    ``optional``: the task goes on when it exits.
-    """
-
-    name: str
-    port: int
-    image: str = ""
-    ports: tuple[int, ...] = ()
-    environment: Mapping[str, str] = field(default_factory=dict)
-    secrets: Mapping[str, str] = field(default_factory=dict)
-    stop_seconds: int = 0
-    optional: bool = False
-
-    @property
-    def registry(self) -> EcrRegistry | None:
-        """The private ECR registry of the container's image; ``None`` if it is from elsewhere."""
-        return private_registry(self.image.partition("/")[0])
-
-    @property
-    def image_name(self) -> str:
-        """The last part of its image's name."""
-        return re.split("[:@]", self.image.rpartition("/")[2])[0]
-
-    @property
-    def is_sidecar(self) -> bool:
-        """Whether the container looks like a proxy, an agent or a job."""
-        return self.optional or bool(_SIDECAR.search(f"{self.name} {self.image.split('/')[-1]}"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +84,7 @@ class RunningService:
     ``express``: ECS Express Mode manages it.
     ``daemon``: it runs one task on each instance.
     ``rolls``: it has rolling deployments, and is guarded in place.
-    ``siblings``: the services of the other nodes, if each node has its own.
+    ``siblings``: the services of the other nodes, if there are several.
     ``noticed``: the names of services that were not named, and look like further nodes.
     ``deploying``: a deployment is running.
     ``family``: of its task definitions.
@@ -174,6 +130,8 @@ class RunningService:
     ``unseen``: what could not be read, one sentence each.
     ``described``: as DescribeServices returns it.
     ``chosen``: the preset that the operator has named.
+    ``has_volume``: a volume of its revision outlives a task.
+    ``target_check``: port and path of a rolling service's health check by plain HTTP.
     """
 
     cluster: str
@@ -229,6 +187,8 @@ class RunningService:
     unseen: tuple[str, ...] = ()
     described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
     chosen: str = ""
+    has_volume: bool = True
+    target_check: tuple[int, str] = (0, "")
 
     @property
     def services(self) -> tuple[RunningService, ...]:
@@ -327,7 +287,7 @@ class RunningService:
                 one.is_sidecar,
                 not one.registry,
                 not one.port,
-                not server_kind_of(one),
+                -recognise([one], declared=self.rolls).weight,
             ),
             default=None,
         )
@@ -340,30 +300,64 @@ class RunningService:
         return tuple(dict.fromkeys(one.app.name for one in differ if one.app))
 
     @property
+    def recognised(self) -> Recognised:
+        """Its server. All containers of a task share its address."""
+        containers = (each for one in self.services for each in one.containers)
+        return recognise(containers, declared=self.rolls)
+
+    @property
     def server_kind(self) -> str:
-        """The server kind whose usual image a container runs, or whose port it maps; empty: there
-        is none. All containers of a task share its address."""
-        if self.preset:
-            return registry.ANY_SERVER
-        return next(filter(None, map(server_kind_of, self.containers)), "")
+        """The kind of its server; empty: it is not known, and cannot be declared."""
+        return registry.ANY_SERVER if self.preset else self.recognised.server
 
     @property
     def preset(self) -> str:
-        """The preset for its server; empty: there is none. Each node must have a service."""
-        found = (presets.of_image(one.image_name) for one in self.containers if self.siblings)
-        return self.chosen or next(filter(None, found), "")
+        """The preset for its server; empty: it needs none, or has no rolling deployments."""
+        found = self.chosen or self.recognised.server or presets.OTHER * self.rolls
+        return found if found in presets.names() else ""
+
+    @property
+    def is_guessed(self) -> bool:
+        """Whether the operator must confirm ``[raft]``."""
+        return not (self.chosen or self.recognised.is_sure)
+
+    @property
+    def keeps_data(self) -> bool:
+        """Whether a volume of every service outlives its tasks."""
+        return all(one.has_volume for one in self.services)
+
+    @property
+    def own_check(self) -> tuple[int, str]:
+        """For an unknown server: the port and the line of ``[raft.declared]`` that ask the health
+        check which it has already. The line is empty if there is none."""
+        ports = (self.container.port,) if self.container else self.app.ports if self.app else ()
+        port, path = self.target_check
+        port = port or next(iter(ports), 0)
+        if path:
+            return port, f"ready = {json.dumps(path)}"
+        checked = (one.name for one in (self.app, *self.containers) if one and one.checked)
+        return port, next((f"ready_container = {json.dumps(name)}" for name in checked), "")
+
+    @property
+    def declaration(self) -> str:
+        """The tables of its preset."""
+        if self.preset != presets.OTHER:
+            return presets.text(self.preset, self.name, empty_disks=not self.keeps_data)
+        port, ready = self.own_check
+        others = (one for one in (self.app.ports if self.app else ()) if one != port)
+        return presets.for_unknown(self.name, port, next(others, port), ready)
 
     @property
     def raft_keys(self) -> Mapping[str, Any]:
         """The keys of ``[raft]`` that its server usually has."""
         if self.preset:
-            return tomllib.loads(presets.text(self.preset, self.name))["raft"]
+            return tomllib.loads(self.declaration)["raft"]
         usual = registry.server_kind(self.dialect).own_keys.defaults
         return {key.removeprefix("raft."): usual[key] for key in usual if key.startswith("raft.")}
 
     @property
     def dialect(self) -> str:
-        """The value for ``raft.dialect``. An unknown server counts as a Raft of the team's own."""
+        """The value for ``raft.dialect``. With blue/green, an unknown server is the team's own."""
         return self.server_kind or registry.OWN_RAFT
 
     @property
@@ -394,15 +388,6 @@ class RunningService:
         """Whether the image's repository is in the service's account and region."""
         found = self.app.registry if self.app else None
         return found is not None and self.registry in (None, found)
-
-
-def server_kind_of(container: RunningContainer) -> str:
-    """Return the server kind whose image or port a container has; empty: none."""
-    ports = {name: own.defaults.get("raft.port") for name, own in rooms("raft").items()}
-    image = container.image_name
-    by_image = (name for name in ports if image in registry.server_kind(name).images)
-    by_port = (name for name, port in ports.items() if port in container.ports)
-    return next(by_image, "") or next(by_port, "")
 
 
 def short_name(service: str) -> str:

@@ -10,9 +10,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.client import chunks, every
 from quorumshift.adapters.aws.guards import WORKERS, InstalledGuard
-from quorumshift.adopt import presets
-from quorumshift.adopt.running_service import RunningContainer, server_kind_of
-from quorumshift.doctor.service import mapped_ports
+from quorumshift.adopt.recognition import container_of, recognise
 
 Json = Mapping[str, Any]
 _FEWEST_NODES = 3
@@ -24,7 +22,7 @@ class Unguarded:
 
     ``cluster``: the ECS cluster.
     ``services``: one with all nodes, or one for each.
-    ``server``: the server kind or the preset that their image or ports suggest.
+    ``server``: the server kind or the preset that their containers suggest.
     ``nodes``: how many tasks they want.
     """
 
@@ -79,9 +77,5 @@ def _may_be_nodes(service: Json) -> bool:
 
 
 def _server(definition: Json) -> str:
-    containers = (
-        RunningContainer(one["name"], 0, one.get("image", ""), tuple(mapped_ports(one)))
-        for one in definition.get("containerDefinitions") or ()
-    )
-    kinds = (presets.of_image(one.image_name) or server_kind_of(one) for one in containers)
-    return next(filter(None, kinds), "")
+    containers = map(container_of, definition.get("containerDefinitions") or ())
+    return recognise(containers, declared=True).server

@@ -96,7 +96,8 @@ class Adopt:
     """With ``load_balancer.internal``, or no load balancer: the VPC's address ranges, from which
     users may connect."""
     private_subnets: tuple[str, ...] = key((), **_id("subnet"))
-    """For tasks and functions, with a way out through NAT. Two or more; use three zones."""
+    """For tasks and functions, with a way out through NAT. Two or more; use three zones. A declared
+    server may have one."""
     public_subnets: tuple[str, ...] = key((), **_id("subnet"))
     """Two or more, for a public load balancer that the stacks create."""
     outgoing_addresses: tuple[str, ...] = key((), pattern=_ADDRESS, allowed="an IPv4 address")
@@ -265,7 +266,7 @@ def _check_subnets(configuration: Configuration, origin: Origin) -> None:
             "adopt.public_subnets", "is for a load balancer that the stack creates; remove the key"
         )
     for name, reason in wanted:
-        if len(getattr(adopt, name)) < 2:
+        if len(getattr(adopt, name)) < (2 if configuration.counts_votes else 1):
             origin.refuse(
                 f"adopt.{name}",
                 f"must name two or more subnets in different zones: {reason}; with three zones the "

@@ -47,6 +47,7 @@ class KindRules(Protocol):
     name: str
     own_keys: OwnKeys
     full_capabilities: Capabilities
+    counts_votes: bool
 
     def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]: ...
 

@@ -92,7 +92,17 @@ class Configuration:
     def membership(self) -> str:
         """``cluster.membership``, or its default."""
         static = self.cluster.services and not self.raft.bootstrap_port
-        return self.cluster.membership or (STATIC if static else MANAGED)
+        return self.cluster.membership or (STATIC if static or not self.counts_votes else MANAGED)
+
+    @property
+    def counts_votes(self) -> bool:
+        """See ``ServerKind.counts_votes``."""
+        return choices.kind_rules(self.raft.dialect).counts_votes
+
+    @property
+    def pooled(self) -> bool:
+        """Whether a service runs several declared nodes."""
+        return not self.counts_votes and len(self.ecs_services) < self.service.desired_count
 
     @property
     def redirecting_port(self) -> int | None:

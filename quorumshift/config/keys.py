@@ -65,6 +65,8 @@ class KeyRule(NamedTuple):
     """Whether unusual spaces inside the text are part of it, as in the name of a file."""
     dates: bool = False
     """Whether an item may be a date of TOML, and a single item needs no list."""
+    lines: bool = False
+    """Whether a text may be written as a list of its lines."""
     clean: Callable[[str], str] | None = None
     """Returns the canonical form of a text, as it was typed or pasted."""
     check: Callable[[Any], object] | None = None

@@ -78,8 +78,14 @@ class Raft:
     tls: str = key(TLS_OFF, **one_of(TLS))
     """How the functions connect to the nodes; ``off`` also sends a password unencrypted. Not for
     ``snaketron``."""
-    tls_name: str = key("", pattern=r"|[A-Za-z0-9*.-]{1,253}", allowed="a host name, or empty")
-    """What the nodes' certificates must name; empty: the node's address."""
+    tls_name: str = key(
+        "",
+        pattern=r"|[A-Za-z0-9*.-]{1,253}(,[A-Za-z0-9*.-]{1,253})*",
+        allowed="host names with commas between them, or empty",
+        clean=lambda text: text.replace(", ", ","),
+    )
+    """What the nodes' certificates must name; empty: the node's address. If each node has a name of
+    its own, list them, or write a pattern such as ``search-*.example.com``."""
     secret: str = key("", **OPTIONAL_SECRET)
     """JSON with any of ``ca``, ``certificate`` and ``key`` (PEM, no passphrase); ``username`` and
     ``password`` (etcd: role ``root``); ``token`` (bearer). Without ``ca``, the system's
@@ -116,6 +122,9 @@ class Raft:
     reconcile: bool = key(_POLICY.reconcile)
     snapshot_days: int = key(0, least=0, most=3650)
     """Save a snapshot before each deployment, and keep it so long; 0: save none."""
+    guessed: bool = keyword(False)
+    """``init`` has guessed this table, so ``doctor`` fails. Remove the key once you have checked
+    it."""
     options: Any = field(default=None, kw_only=True)
     """The server kind's own table, ``[raft.<dialect>]``, if it has one."""
 
@@ -208,7 +217,11 @@ def check(configuration: Configuration, origin: Origin) -> None:
 
 def _check_membership(configuration: Configuration, origin: Origin) -> None:
     kind = choices.kind_rules(configuration.raft.dialect)
-    if not kind.full_capabilities.removal and configuration.membership != STATIC:
+    static = configuration.membership == STATIC and not configuration.layout.has_load_balancer
+    if not (kind.counts_votes or static):
+        needs = 'deployment.engine = "rolling", and no cluster.membership = "managed"'
+        origin.refuse("raft.dialect", f'"{kind.name}" can only be read; it needs {needs}')
+    if not kind.full_capabilities.removal and not static:
         origin.refuse(
             "raft.dialect",
             f'"{kind.name}" can only be read, so its members cannot be replaced; it needs '
@@ -218,12 +231,13 @@ def _check_membership(configuration: Configuration, origin: Origin) -> None:
 
 def _check_policy(configuration: Configuration, origin: Origin) -> None:
     count, raft = configuration.service.desired_count, configuration.raft
-    if raft.minimum_voters > count:
+    counted = choices.kind_rules(raft.dialect).counts_votes
+    if counted and raft.minimum_voters > count:
         origin.refuse(
             "raft.minimum_voters",
             f"must be at most service.desired_count ({count}), not {raft.minimum_voters}",
         )
-    if raft.tolerance > (count - 1) // 2:
+    if counted and raft.tolerance > (count - 1) // 2:
         origin.refuse(
             "raft.tolerance",
             f"must be at most {(count - 1) // 2}, not {raft.tolerance}: "
@@ -243,7 +257,12 @@ def _check_connections(configuration: Configuration, origin: Origin) -> None:
     taken = {service.health[0]: "service.health_port", service.port: "service.port"}
     for name in ("port", "peer_port", "recovery_port", "bootstrap_port"):
         where, port = f"raft.{name}", getattr(raft, name)
-        if port and port in taken and (where, taken[port]) not in _SHARED_PORTS:
+        if (
+            port
+            and port in taken
+            and configuration.counts_votes
+            and (where, taken[port]) not in _SHARED_PORTS
+        ):
             origin.refuse(where, f"must differ from {taken[port]}, which is {port} too")
         taken[port] = where
     if raft.tls_name and raft.tls == TLS_OFF:

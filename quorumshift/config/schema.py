@@ -190,6 +190,9 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
         return _read_list(rule, value, dotted, origin)
     if typing.get_origin(kind) is not None:
         return _read_mapping(typing.get_args(kind)[1], rule, value, dotted, origin)
+    if rule.lines and isinstance(value, list | str):
+        lines = value.strip().splitlines() if isinstance(value, str) else value
+        return "\n".join(_read_list(rule._replace(allowed="one question"), lines, dotted, origin))
     if type(value) is int and (kind is float or rule.numbers):
         value = kind(value)
     if type(value) is not kind:

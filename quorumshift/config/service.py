@@ -74,6 +74,10 @@ _IN_URL = re.compile(r"://[^/@\s:]*+:[^/@\s]++@")
 _PRODUCTION = frozenset({"prod", "production", "prd", "live"})
 _DISPOSABLE = frozenset({"staging", "stage", "dev", "development", "test", "qa", "sandbox"})
 
+MOST_NODES = 30
+"""Of a declared server. An execution's payload and history are tested with so many."""
+_COUNTS = f"3, 5, 7 or 9; for a declared server 2 to {MOST_NODES}"
+
 
 @dataclass(frozen=True, slots=True)
 class Service:
@@ -104,8 +108,8 @@ class Service:
     answers an empty message with OK; empty: gRPC's standard health check, if the server has it."""
     websocket_path: str = key("", **OPTIONAL_PATH)
     """Accepts WebSockets; empty: the service has none."""
-    desired_count: int = key(3, least=1, most=9, allowed="3, 5, 7 or 9")
-    """The number of tasks."""
+    desired_count: int = key(3, least=1, most=MOST_NODES, allowed=_COUNTS)
+    """The number of tasks, in all services."""
     cpu: int = key(256, least=256, most=16384)
     """Of a task, in 1/1,024 vCPU; a size that Fargate offers."""
     memory: int = key(512, least=512, most=122880)
@@ -261,7 +265,8 @@ class Cluster:
     services: tuple[str, ...] = key(
         (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="the bare name of a service of names.cluster"
     )
-    """One for each node, all in ``names.cluster``. Empty: ``names.service`` runs all nodes."""
+    """One for each node, all in ``names.cluster``; those of a declared server may have several.
+    Empty: ``names.service`` runs all nodes."""
     other_containers: tuple[str, ...] = keyword(
         (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="up to 255 of A-Z, a-z, 0-9, _ and -"
     )
@@ -336,6 +341,12 @@ def check(configuration: Configuration, origin: Origin) -> None:
 def _check_count(configuration: Configuration, origin: Origin) -> None:
     count = configuration.service.desired_count
     where = "service.desired_count"
+    if not choices.kind_rules(configuration.raft.dialect).counts_votes:
+        if count == 1:
+            origin.refuse(where, f"must be 2 to {MOST_NODES}: a single node has none to wait for")
+        return
+    if count > 9:
+        origin.refuse(where, f"must be 3, 5, 7 or 9, not {count}")
     if count < 3:
         origin.refuse(where, f"must be 3, 5, 7 or 9, not {count}: fewer than 3 survive no failure")
     if count % 2 == 0:

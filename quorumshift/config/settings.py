@@ -88,6 +88,7 @@ class Settings:
     services: tuple[str, ...] = _copied("cluster.services", ())
     other_containers: tuple[str, ...] = _copied("cluster.other_containers", ())
     membership: str = _copied("membership", MANAGED)
+    pooled: bool = _copied("pooled", default=False)
     may_scale_to_zero: bool = _copied("cluster.may_scale_to_zero", default=False)
     node_minutes: int = _copied("deployment.node_minutes", 15)
     node_bake_seconds: int = _copied("deployment.node_bake_seconds", 300)

@@ -109,6 +109,9 @@ def _is_over(action: Mapping[str, Any]) -> bool:
 @check("Raft")
 def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks) -> None:
     """Judge one observation of the cluster as a deployment would judge it."""
+    if expected.raft.guessed:
+        fix = "check [raft] with `quorumshift raft check`, and then remove raft.guessed"
+        checks.fail("guess", "`init` has guessed the server, and nobody has confirmed that", fix)
     if expected.raft.snapshot_days:
         _snapshots(checks, facts, pending)
     seen = facts[read_observation].value
@@ -346,7 +349,7 @@ def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> 
 
 def _least_tasks(expected: Expected) -> tuple[int, str]:
     """How many tasks the service must keep, and why."""
-    least = expected.raft.minimum_voters
+    least = expected.raft.minimum_voters if expected.configuration.counts_votes else 2
     return (
         (1, "its node needs 1") if expected.per_node else (least, f"raft.minimum_voters is {least}")
     )

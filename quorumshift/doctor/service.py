@@ -350,7 +350,7 @@ def _service(
         found.controller + (f"{next_step} gives the service to {controller}" if moves else ""),
         expected.engine.controller_fix(expected, found.controller),
     )
-    if not expected.per_node:
+    if not expected.per_node and expected.configuration.counts_votes:
         _count(checks, expected, found)
     if not moves and found.controller != controller:
         checks.skip(because(f"its controller is not {controller}"), *_IN_SERVICE[2:])

@@ -56,7 +56,7 @@ def judge(
     if obstacles := tuple(_obstacles(service, definition)):
         return obstacles
     desired, node = int(service["desiredCount"]), _node(settings, definition or {})
-    if settings.services and desired != 1:
+    if settings.services and desired != 1 and not settings.pooled:
         fix = "set its desired count to 1: each service of cluster.services runs one node"
         return (Finding("tasks", f"it wants {desired}", fix),)
     kind = registry.server_kind(settings.dialect)
@@ -141,7 +141,7 @@ def safer_percentages(settings: Settings, service: Json) -> dict[str, Any]:
     """Return the parameters of UpdateService that correct a service's percentages; empty: they are
     safe. They must still be safe when a desired count that is too low is raised again."""
     automatic = registry.server_kind(settings.dialect).full_capabilities.automatic_promotion
-    if not settings.services:
+    if settings.manages_members and not settings.services:
         service = {**service, "desiredCount": max(int(service["desiredCount"]), _FEWEST_NODES)}
     return _percentages(settings, service, automatic).correction()
 
@@ -154,7 +154,8 @@ def without_guard(settings: Settings, services: Iterable[Json]) -> str:
 def _percentages(settings: Settings, service: Json, votes_by_itself: bool) -> Percentages:
     desired = int(service["desiredCount"])
     voters = settings.policy.wanted_voters(desired) or desired
-    return Percentages(service, voters, settings.membership == STATIC, votes_by_itself)
+    beside = settings.pooled and len(settings.ecs_services) == 1
+    return Percentages(service, voters, settings.membership == STATIC, votes_by_itself, beside)
 
 
 def _disk(kind: ServerKind, rejoins: bool | None, definition: Json, node: Json) -> Finding:
@@ -178,6 +179,7 @@ def _disk(kind: ServerKind, rejoins: bool | None, definition: Json, node: Json) 
         return Finding("disk", seen, fix, unsure=True)
     other = 'cluster.membership = "managed" if a new task waits to be admitted under a new id'
     if not kind.full_capabilities.removal:
+        seen = "no volume outlives the task, so a node comes back on an empty disk"
         other = f"raft.{kind.name}.empty_disk = true if its makers allow that"
     fix = f"keep its data on a volume such as EFS, or set {other}"
     return Finding("disk", f"{seen}, which can lose committed writes", fix)

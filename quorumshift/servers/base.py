@@ -63,6 +63,10 @@ class ServerKind:
         """Return the kind's configuration keys, defaults and rules, from its module ``config``."""
         return OwnKeys()
 
+    counts_votes = True
+    """Whether a quorum is seen. Otherwise any size will do, and a service may run several nodes
+    whose members we do not change."""
+
     def server(self, configuration: Configuration) -> str:
         """Return the name of the server that runs."""
         return self.name
@@ -97,7 +101,8 @@ class ServerKind:
         raise NotImplementedError
 
     def requests(self, settings: Settings) -> frozenset[StepKind]:
-        """Return which of ``DRAIN`` and ``DONE`` surround each restart."""
+        """Return which of ``DRAIN`` and ``DONE`` surround each restart. With ``TRANSFER``, the
+        leader is drained of its leadership."""
         return frozenset()
 
     def one_way(self, settings: Settings) -> OneWay | None:
@@ -144,8 +149,10 @@ class ServerKind:
     """Whether a node may come back under its old id without its data, as with static membership
     and no volume. ``None``: not known."""
     images: tuple[str, ...] = ()
-    """The last parts of its usual images' names, by which ``init --from-service`` knows it. Without
-    one of them, the default of ``raft.port`` tells."""
+    """The last parts of its usual images' names, and its programs. ``init --from-service`` knows it
+    by them, by its ports, and by :attr:`variables`."""
+    variables: tuple[str, ...] = ()
+    """How the variables begin that a server has, and none of its clients."""
     has_raft_check = False
     """Whether ``raft check --dialect`` offers this kind. Then it needs :meth:`raft_check`."""
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote
 
-PATH = r"/[A-Za-z0-9._~/:@+,;=&%?-]*"
+PATH = r"/[A-Za-z0-9._~/:@+,;=&%?*-]*"
 POINTER = r"#(/([^/~]|~[01])*)+"
 CHANGE = rf"(POST|PUT|DELETE) {PATH}( \{{.*)?"
 """A method, a path, and perhaps a body."""

@@ -175,6 +175,8 @@ class Observer(HealthWait):
         at = self._clock.now()
         if hasattr(self._raft, "observe_tasks"):
             view = cast("Ready", self._raft).observe_tasks(roster.tasks)
+            # Until it has gone, the server may count on its copies, or give it more.
+            view = replace(view, incomplete=tuple(f"{at} is stopping." for at in roster.stopping))
         else:
             view = self._ask([*(task.address for task in roster.tasks), *roster.stopping])
         seen = combine(

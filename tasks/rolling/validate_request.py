@@ -59,7 +59,7 @@ def _restart(event: dict[str, Any], context: object) -> dict[str, Any]:
     service, due, settings = rest.pop(RESTART), rest.pop(DUE, {}), wiring().settings
     if not isinstance(due, dict) or any(why not in list(Due) for why in due.values()):
         raise InvalidRequest(f"{DUE}: only the guard sets it; leave it out")
-    services = settings.ecs_services if due else settings.services
+    services = settings.ecs_services if due or settings.pooled else settings.services
     if service not in services or rest.keys() - {"description", "initiator"}:
         raise InvalidRequest(
             f"restart: must name one of cluster.services ({', '.join(services) or 'none'}), and "

@@ -149,8 +149,8 @@ def no_retirement_wait(team):
 
 
 def no_secret(team):
-    team.set("raft", f'secret = "{team.stage.name}"')
-    return team.stage.name
+    team.set("raft", f'secret = "{team.stage.name}/guard"')
+    return f"{team.stage.name}/guard"
 
 
 def closed_to_the_functions(team):

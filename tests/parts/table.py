@@ -25,6 +25,7 @@ PARTS = {
     "vault": ("vault",),
     "rabbitmq": ("rabbitmq",),
     "opensearch": ("opensearch",),
+    "patroni": ("patroni",),
 }
 """Part → what ``scripts/servers.sh`` installs for it. etcd and PostgreSQL come with ``.venv``."""
 
@@ -133,6 +134,7 @@ OTHERS = (
     Row("zookeeper", r"^tests/servers/zookeeper/", 0.65),
     Row("rabbitmq", _rehearsals_of("rabbitmq"), 1, by_test),
     Row("opensearch", _rehearsals_of("opensearch"), 2, by_test),
+    Row("patroni", _rehearsals_of("patroni"), 1, by_test),
     Row("snaketron", r"^tests/rehearsal/test_snaketron_rehearsal", 2, by_test),
     Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
     Row("rolling", r"^tests/rehearsal/test_company", 1),

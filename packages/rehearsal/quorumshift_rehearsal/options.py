@@ -12,7 +12,6 @@ import tomli_w
 
 from awsstage.cloudwatch.metrics import STATISTICS
 from awsstage.core.preflight import CannotStart
-from quorumshift import registry
 from quorumshift.config import Configuration, OwnCheck, load, override
 from quorumshift.config.checks import function_name
 from quorumshift.config.keys import TLS_OFF
@@ -99,12 +98,18 @@ class Options:
         """Whether each node has a service of its own."""
         if self.shape:
             return self.shape == SERVICE_PER_NODE
-        return self.rolls and bool(load(self.configuration).cluster.services)
+        plain = load(self.configuration)
+        return self.rolls and bool(plain.cluster.services) and not plain.pooled
+
+    @property
+    def teams_own(self) -> bool:
+        """Whether the team has created the services, as it must for a declared server."""
+        return self.per_node or (self.rolls and not load(self.configuration).counts_votes)
 
     @property
     def program(self) -> Program:
         """What plays the service. Raises ``InvalidConfiguration`` and ``CannotStart``."""
-        if self.per_node:
+        if self.teams_own:
             return Program(sample_of(load(self.configuration)), stock=True)
         fault = self.fault or Fault("", "nothing")
         behaviours, wants = {fault.behaviour, fault.blue_behaviour}, f"--fault {fault.name}"
@@ -146,7 +151,7 @@ class Options:
             **greenfield(plain),
             **({} if self.rolls else in_the_clear(plain)),
             **self.contract.overrides,
-            **({} if self.per_node else self.program.overrides(plain)),
+            **({} if self.teams_own else self.program.overrides(plain)),
         }
         if self.way.self_joining and plain.raft.reconcile and not self.rolls:
             changed["raft.reconcile"] = False  # nobody has that today
@@ -179,8 +184,8 @@ class Options:
             changed |= for_rolling(plain, self.speed, bakes=self.bakes)
         else:
             changed |= for_blue_green(plain)
-        if self.per_node:
-            changed |= for_node_services(plain, self.nodes, self.network)
+        if self.teams_own:
+            changed |= for_node_services(plain, self.nodes if self.per_node else 1, self.network)
         changed |= {f"deployment.{key}": value for key, value in self._deployment(plain).items()}
         if plain.service.desired_count != self.nodes:
             changed["service.desired_count"] = self.nodes
@@ -236,7 +241,7 @@ class Options:
     @property
     def adopts(self) -> bool:
         """Whether the file names what is there already. Raises ``InvalidConfiguration``."""
-        return not self.per_node and bool(greenfield(load(self.configuration)))
+        return not self.teams_own and bool(greenfield(load(self.configuration)))
 
     def described(self, folder: Path) -> Path:
         """The service's configuration for the other commands: the file itself, or, where the
@@ -307,10 +312,10 @@ class Options:
         if sample.database or (self.per_node and not sample.stock and sample is not ETCD):
             which = f"--shape {SERVICE_PER_NODE}" if self.per_node else f"--engine {ROLLING}"
             raise CannotStart(f"{which} has no sample {sample.name}; use --service {ETCD.name}")
-        listed = registry.server_kind(load(self.configuration).raft.dialect).full_capabilities
-        if not (self.per_node or listed.removal):
+        server = self.program.server if self.teams_own and not self.per_node else None
+        if server and not server.pool("", self.nodes):
             raise CannotStart(f"{sample.name} runs only with --shape {SERVICE_PER_NODE}")
-        if self.per_node and self.command:
+        if self.teams_own and self.command:
             raise CannotStart(
                 f"--shape {SERVICE_PER_NODE} runs a stock server; leave --command out"
             )
@@ -326,7 +331,7 @@ class Options:
         if self.ec2 and self.way.scenario and self.way.scenario.trigger is Trigger.RETIRE_ALL:
             raise CannotStart("AWS retires only tasks on Fargate; leave --ec2 out")
         if self.fault:
-            check_fault(self.fault, per_node=self.per_node)
+            check_fault(self.fault, per_node=self.per_node, declared=self.teams_own)
 
     def _check_command(self) -> None:
         program = self.program

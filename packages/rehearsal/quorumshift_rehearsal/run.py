@@ -107,7 +107,7 @@ class Rehearsal:
         self.world = self._new_world()
         self.ecs = EcsEngine(self.world)
         self.ecs.stage_variables = False  # a task gets what AWS would give it
-        if self.program.server and not options.per_node:
+        if self.program.server and not options.teams_own:
             self.ecs.least_start_seconds = self.program.server.election_seconds
         for name, value in options.uncertain:
             setattr(self.ecs.deployments.uncertain, name, value)
@@ -200,7 +200,7 @@ class Rehearsal:
         if self._bake:
             say("stage", f"the first new node bakes for {self._bake}")
         say("stage", "synthesizing the templates (kept for the next time)")
-        folder = None if options.per_node else self._assembly({})  # else it needs the team's ids
+        folder = None if options.teams_own else self._assembly({})  # else it needs the team's ids
         database = self._begin_database() if self.sample.database else None
         say("stage", f"starting the embedded AWS on {world.endpoint}")
         balancer = BalancerEngine(world)
@@ -237,9 +237,9 @@ class Rehearsal:
         self.observer.start()
         report_membership(world, self.observer)
         self._wait_until(self._is_up, "the service to come up")
-        if options.rolls and (options.way.guarded or not options.per_node):
+        if options.rolls and (options.way.guarded or not options.teams_own):
             self._wait_until(self.is_guarded, "a lock for each voter")
-        if options.way.self_joining or not (options.way.guarded or options.per_node):
+        if options.way.self_joining or not (options.way.guarded or options.teams_own):
             self.remove_guard()  # it has bootstrapped the cluster
         self._calls_before = aws.calls.count()
         alarms.release()
@@ -286,6 +286,7 @@ class Rehearsal:
             self.program.server,
             self.options.ec2,
             getattr(self.configuration.raft.options, "ready_container", ""),
+            1 if self.options.per_node else self.options.nodes,
         )
         self.install(self.services, f"{registry()}/{names.repository}:{service.image_tag}")
 
@@ -355,7 +356,7 @@ class Rehearsal:
     @property
     def _instances(self) -> Path:
         """Where the stage lists the running tasks."""
-        if self.options.per_node:
+        if self.options.teams_own:
             return self.world.directory
         return self.ecs.instances_path(self.configuration.names.service)
 

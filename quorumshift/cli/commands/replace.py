@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 COMMAND = "replace"
 REPLACED = 0
+_NEW = ("a new task, which votes", "only new tasks")
 PAUSE_SECONDS = 2.0
 """The pause between two polls."""
 
@@ -71,7 +72,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         return _restart(service, node, options)
     if hold := service.views.hold():
         return say(COMMAND, f"nothing was changed: {hold.sentence}", ExitCode.REFUSED)
-    if service.settings.services:
+    if service.settings.services or service.settings.pooled:
         return _redeploy(service, options)
     cluster = Cluster(service)
     look = cluster.look(None)
@@ -173,7 +174,8 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
         "successor": f"starts {'after' if restarts else 'before'} the node has stopped",
     }
     tell("\n".join(line for name, text in rows.items() for line in folded(f"{name:<11}", text)))
-    if not options.yes and not confirmed(f"replace the node of {its.name}? [y/N] "):
+    nodes = "the node" if its.desired == 1 else f"all {its.desired} nodes"
+    if not options.yes and not confirmed(f"replace {nodes} of {its.name}? [y/N] "):
         return say(COMMAND, "nothing was changed, because you said no", ExitCode.REFUSED)
     name, request = default_name(datetime.now(UTC), who := somebody()), {"restart": its.name}
     execution, _ = service.executions.start(name, {**request, "initiator": who})
@@ -190,7 +192,7 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
         refused = ending(execution.status, service.executions.place(execution.id))
         code = ExitCode.REFUSED if refused is ExecutionResult.REFUSED else ExitCode.BROKEN
         return say(COMMAND, execution.cause or f"the execution {name} was stopped", code)
-    text = f"Replaced. The service {its.name} has a new task, which votes."
+    text = f"Replaced. The service {its.name} has {_NEW[its.desired > 1]}."
     put(options.output, {**document, "ending": "replaced"}, lambda: text)
     return REPLACED
 

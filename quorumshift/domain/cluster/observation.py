@@ -107,6 +107,8 @@ class Report:
     address."""
     needed: str = ""
     """Why it must not stop now, by its own word, as the rest of such a sentence."""
+    undrained: str = ""
+    """The same, if a drain would mend that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,6 +189,8 @@ class Task:
     """The id of its container instance; empty: it runs on Fargate."""
     healthy: tuple[str, ...] = ()
     """The names of its containers that pass their health check."""
+    containers: tuple[str, ...] = ()
+    """The names of all its containers."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,12 +24,14 @@ class Percentages:
     ``voters``: how many of its tasks vote.
     ``static``: a node comes back under its id.
     ``votes_by_itself``: a new task does not wait to be promoted.
+    ``beside``: it is the only service of a declared server, so a new node may run beside the old.
     """
 
     service: Mapping[str, Any]
     voters: int
     static: bool
     votes_by_itself: bool
+    beside: bool = False
 
     def judge(self) -> Finding:
         """Say whether ECS can replace one node at a time with them."""
@@ -37,8 +39,13 @@ class Percentages:
         seen = f"{self._set}: {fewest} to {most} tasks"
         if desired and surplus <= 0 and fewest >= desired:
             why = "ECS can neither start a task nor stop one, so a deployment never ends"
-        elif surplus > 0 and self.static:
+        elif surplus > 1 and self.beside:
+            why = (
+                f"ECS protects none of {surplus} new nodes, so a rollback would stop them together"
+            )
+        elif surplus > 0 and self.static and not self.beside:
             why = "the new task would run beside the old one, under the same id"
+            why = why if desired == 1 else "each service would start nodes that ECS cannot protect"
         elif desired and 2 * surplus >= self.voters and self.votes_by_itself:
             # A rollback stops s new voters and starts s more, beside the N that are locked.
             why = (
@@ -92,9 +99,11 @@ class Percentages:
     def _safe(self) -> tuple[int, int]:
         """The ``minimumHealthyPercent`` and ``maximumPercent`` to advise."""
         desired = self._desired
+        exact, more = -(-100 * (desired + 1) // desired), desired * _ONE_MORE // 100 - desired
+        if self.beside and self._surplus > 0:
+            return 100, exact
         if self.static or (self.votes_by_itself and self.voters < 3):
             return 100 * (desired - 1) // desired, 100
-        exact, more = -(-100 * (desired + 1) // desired), desired * _ONE_MORE // 100 - desired
         return 100, _ONE_MORE if 0 < 2 * more < self.voters else exact
 
     def _rebalances(self, maximum: int) -> bool:
@@ -116,7 +125,7 @@ def unguarded_text(services: Sequence[Percentages]) -> str:
     if not first + beside:
         return f"{where} can neither start a task nor stop one, so a deployment never ends."
     does = [f"stops {first} of {nodes} nodes before any new one runs"] if first else []
-    if beside and services[0].static:
+    if beside and services[0].static and nodes == len(services):
         twins = f"starts a twin beside {beside} of {nodes} nodes, under the same id"
         risk = "The twins can form an empty cluster, and then ECS stops the nodes with the data"
         return f"{where} {', and '.join([*does, twins])}. {risk}."

@@ -119,7 +119,7 @@ def _unreadable(seen: ClusterObservation) -> Gap:
 
 def _too_few_tasks(seen: ClusterObservation, policy: Policy) -> Gap | None:
     """Report too low a desired count: ECS protects, and renews, no more tasks than that."""
-    least = min(policy.minimum_voters, len(seen.voters))
+    least = min(2 if seen.declared else policy.minimum_voters, len(seen.voters))
     if seen.desired >= least:
         return None
     return Gap(

@@ -103,7 +103,8 @@ def _check_cluster(configuration: Configuration, origin: Origin) -> None:
     services, named = configuration.cluster.services, configuration.given_names.service
     if services and not configuration.adopt.service:
         origin.refuse("cluster.services", "needs adopt.service: the stacks create one service")
-    if services and len(services) != (count := configuration.service.desired_count):
+    count = configuration.service.desired_count
+    if services and len(services) != count and not configuration.pooled:
         origin.refuse(
             "cluster.services",
             f"must name one service for each node: it has {len(services)}, and "
@@ -124,7 +125,9 @@ def _check_cluster(configuration: Configuration, origin: Origin) -> None:
     if services and named and named not in services:
         origin.refuse("names.service", "must be one of cluster.services; or remove the key")
     if configuration.membership == STATIC:
-        if not services:
+        if not (configuration.counts_votes or configuration.adopt.service):
+            origin.refuse("raft.dialect", "needs adopt.service: the stacks create no such server")
+        if configuration.counts_votes and not services:
             why = "the tasks of one service have no identity to come back under"
             origin.refuse("cluster.membership", f'"static" needs cluster.services: {why}')
         _refuse_unused(configuration, origin, _UNUSED_IF_STATIC, "with static membership")

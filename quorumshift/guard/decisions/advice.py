@@ -20,7 +20,7 @@ from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.memory import Limits, Observation
 from quorumshift.guard.decisions.outage import Outage, do, known_broken, outage
 from quorumshift.guard.decisions.record import Record, Status
-from quorumshift.guard.decisions.services import ServiceTasks
+from quorumshift.guard.decisions.services import ServiceTasks, as_nodes
 
 _BLIND = "check with `quorumshift doctor` that the functions reach the nodes"
 _STARTS_SECONDS = 240.0
@@ -75,7 +75,8 @@ def _outlasts_rollback(found: Outage, seen: Observation) -> bool:
     """Whether ``unlock`` would gain nothing: the guard releases the nodes that wait for a rollback
     by itself, and too many others stay as they are."""
     broken = {node.task for node in known_broken(seen.facts.observation, seen.services)}
-    rescued = all(one.tasks & broken for one in seen.tasks if one.name in found.waiting)
+    waiting = (one for one in as_nodes(seen.tasks, ()) if one.name in found.waiting)
+    rescued = all(one.tasks & broken for one in waiting)
     rolls_back = seen.record and seen.record.status is Status.ROLLING_BACK
     return bool(rolls_back and rescued and found.of_current_nodes)
 
@@ -118,7 +119,7 @@ def hung(seen: Observation, limits: Limits) -> list[Node]:
     if outage_of(seen, limits):
         spare = [node for node in known_broken(cluster, seen.services) if not node.report]
     elif facts.known and not cluster.unsupported:
-        needed = len(seen.tasks) - 1 if cluster.declared else quorum(len(cluster.voters))
+        needed = cluster.desired - 1 if cluster.declared else quorum(len(cluster.voters))
         out = [n for n in cluster.nodes if not _takes_part(n, declared=cluster.declared)]
         spare = out if len(facts.health.healthy) >= needed else []
     else:
@@ -198,6 +199,6 @@ def _marked(seen: Observation) -> tuple[ServiceTasks, ...]:
 
 
 def _name(node: Node, seen: Observation) -> str:
-    if len(seen.tasks) == 1:
-        return short_ids({*seen.tasks[0].tasks})[str(node.task)]
-    return next(one.name for one in seen.tasks if node.task in one.tasks)
+    its = next(one for one in seen.tasks if node.task in one.tasks)
+    is_own = len(seen.tasks) > 1 and its.desired <= 1
+    return its.name if is_own else short_ids({*its.tasks})[str(node.task)]

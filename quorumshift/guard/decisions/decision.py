@@ -34,7 +34,7 @@ from quorumshift.guard.decisions.memory import (
 from quorumshift.guard.decisions.nodes import Move, next_move
 from quorumshift.guard.decisions.outage import LASTING_SECONDS, RESCUED, rescue
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
-from quorumshift.guard.decisions.services import ServiceTasks, unsettled
+from quorumshift.guard.decisions.services import ServiceTasks, runs_twice, unsettled
 from quorumshift.guard.decisions.state import State
 
 _JOINS_SECONDS = 120.0
@@ -339,7 +339,8 @@ class _Decider:
             undo = bool(gate and gate.undoes)
             held = copies.checked(move, seen.facts, each, compared, undo=undo)
             move = move if self._skips(held) else held
-        if poll.deployment.id and not (poll.memory.fault or move.shared):
+        scales_in = drains.is_for_scale_in(move, poll.steps)
+        if (poll.deployment.id or scales_in) and not (poll.memory.fault or move.shared):
             move = drains.with_requests(move, seen.facts, each, poll.steps, self.limits.requests)
         if record and not move.step and (step := self._rescue(record, each, gate)):
             move = Move(step.reason, step, due=move.due)
@@ -412,7 +413,8 @@ class _Decider:
     def _is_second_release(self, move: Move) -> bool:
         """Whether a voter would be released while the one before still votes. A stale answer of
         ECS may hide that release, or change the order of the nodes."""
-        steps = (one for one in reversed(self.poll.steps) if one.kind not in self.limits.requests)
+        requests = drains.REQUESTS if self.limits.requests else ()
+        steps = (one for one in reversed(self.poll.steps) if one.kind not in requests)
         step, last = move.step, next(steps, None)
         if not (step and last and step.kind is last.kind is StepKind.RELEASE):
             return False
@@ -454,7 +456,7 @@ class _Decider:
         if not (record.status is Status.ROLLING_BACK and allowed and late) or self.seen.unlock:
             return False
         since = max(poll.memory.began, poll.memory.rolled_back_at, *(s.primary.at for s in late))
-        twins = not limits.managed and any(one.runs_twice for one in late)
+        twins = not limits.managed and runs_twice(late)
         return self.now - since >= (_SHOWS_SECONDS if twins else LAG_SECONDS / 2)
 
     def _is_done(self, record: Record, move: Move, gate: Gate | None) -> bool:

@@ -11,11 +11,21 @@ from collections.abc import Collection, Sequence
 
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.rules import Due, Rule
 from quorumshift.guard.decisions.memory import DoneStep
 from quorumshift.guard.decisions.nodes import Move
 from quorumshift.guard.decisions.services import ServiceTasks
 
-_OF_A_RESTART = (StepKind.DRAIN, StepKind.RELEASE, StepKind.DONE)
+REQUESTS = (StepKind.DRAIN, StepKind.DONE)
+_OF_A_RESTART = (*REQUESTS, StepKind.RELEASE)
+_HANDOVER_SECONDS = 30.0
+"""After so long a node that still leads is asked again."""
+
+
+def is_for_scale_in(move: Move, steps: Sequence[DoneStep]) -> bool:
+    """Whether requests are due although nobody deploys."""
+    surplus = any(one.due is Due.SURPLUS for one in move.due)
+    return surplus or any(one.kind is StepKind.DRAIN for one in steps)
 
 
 def with_requests(
@@ -25,22 +35,41 @@ def with_requests(
     steps: Sequence[DoneStep],
     requests: Collection[StepKind],
 ) -> Move:
-    """Return the move, or the request that comes before it. A node that is not ready gets none,
-    nor one of a bad version: it may be unable to answer."""
-    step, ready = move.step, facts.health.healthy
+    """Return the move, or the request that comes before it. A node that is not ready gets none: it
+    may be unable to answer. Nor does one of a bad version, unless it says that it needs a drain."""
+    step, seen, ready = move.step, facts.observation, facts.health.healthy
     last = next((one for one in reversed(steps) if one.kind in _OF_A_RESTART), None)
+    if last and last.kind is StepKind.DRAIN and (waits := _draining(move, facts, last)):
+        return waits
     owes = last.kind is not StepKind.DONE if last else StepKind.DRAIN in requests
-    node = facts.observation.node(step.address) if step and step.kind is StepKind.RELEASE else None
-    if node and (node not in ready or any(node.task in one.unproven for one in services)):
+    node = seen.node(step.address) if step and step.kind is StepKind.RELEASE else None
+    undrained = bool(node and node.report and node.report.undrained)
+    bad = node and any(node.task in one.unproven for one in services) and not undrained
+    if node and (node not in ready or bad):
         return move
-    if node and last and owes and last.address == node.address:
+    if node and last and owes and last.address == node.address and not undrained:
         return move
-    if owes and StepKind.DONE in requests and (node or move.whole):
+    again = node and last and last.address == node.address
+    if owes and StepKind.DONE in requests and (node or move.whole) and not again:
         return Move("All nodes are back.", done_step(facts, "All nodes are back."), due=move.due)
-    if node and StepKind.DRAIN in requests:
+    if node and (StepKind.DRAIN in requests or undrained):
         drain = Step(StepKind.DRAIN, node.address, node.raft_id, node.task, "It stops next.")
         return Move(drain.reason, drain, due=move.due)
     return move
+
+
+def _draining(move: Move, facts: Facts, drain: DoneStep) -> Move | None:
+    """The wait for the end of a drain. Meanwhile the cluster need not be able to spare its node."""
+    node = facts.observation.node(drain.address)
+    if not (node and node.report and node.report.undrained and move.due):
+        return None
+    first, releases = move.due[0], not move.step or move.step.kind is StepKind.RELEASE
+    is_late = node is facts.health.leader and facts.observation.at - drain.at >= _HANDOVER_SECONDS
+    is_next = first.address == node.address and first.rule in (None, Rule.QUORUM_NEEDS_IT)
+    if not (is_next and releases) or (is_late and move.step):
+        return None
+    why = f"{node.address} {node.report.undrained}."
+    return Move(why, at_rest=True, due=move.due, rule=Rule.QUORUM_NEEDS_IT)
 
 
 def done_step(facts: Facts, reason: str) -> Step | None:

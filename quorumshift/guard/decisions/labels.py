@@ -22,7 +22,7 @@ def labels_of(seen: Observation, before: Mapping[str, Label]) -> dict[str, Label
     """Return the label of each node by its address, and of each failed task by its ARN.
     ``before``: those of the last poll. A member whose task has ended keeps its label."""
     of_task, nodes = _of_tasks(seen), seen.facts.observation.nodes
-    homes = {task: one.name for task, one in of_task.items() if len(seen.services) > 1}
+    homes = {task: one.name for task, one in of_task.items() if one.name != one.task}
     names = stable_names({node.address: node.task for node in nodes}, homes)
     ran = {task.address: task.arn for one in seen.services for task in one.tasks if task.address}
     found = {}
@@ -42,9 +42,10 @@ def names_of(labels: Mapping[str, Label]) -> dict[str, str]:
 
 def _of_tasks(seen: Observation) -> dict[str, Label]:
     ids, record = short_ids({t.arn for one in seen.services for t in one.tasks}), seen.record
+    own = {one.name for one in seen.tasks if one.desired <= 1 < len(seen.tasks)}
     return {
         task.arn: Label(
-            name=one.name if len(seen.services) > 1 else ids[task.arn],
+            name=one.name if one.name in own else ids[task.arn],
             task=ids[task.arn],
             revision=task.version.revision.rpartition("/")[2],
             new=bool(record and task.version.deployment in record.suspects),
@@ -77,7 +78,8 @@ def stages(
     seen: Observation, record: Record, poll: Poll, baking: str
 ) -> tuple[DeploymentStage, ...]:
     """Return a stage for each node, in the order of their turns. ``baking``: that task, if any."""
-    of_task, per_node = _of_tasks(seen), len(seen.services) > 1
+    of_task = _of_tasks(seen)
+    per_node = len(seen.tasks) > 1 and all(one.desired <= 1 for one in seen.tasks)
     targets = [one for one in seen.tasks if one.name in record.targets]
 
     def name(task: str) -> str:

@@ -46,6 +46,7 @@ from quorumshift.guard.decisions.services import (
     ServiceState,
     Target,
     primaries,
+    runs_twice,
     unsettled,
 )
 from quorumshift.guard.decisions.state import State
@@ -69,7 +70,7 @@ class Situation:
     @property
     def has_twins(self) -> bool:
         """Whether a static node may be running twice."""
-        return self.static and any(one.runs_twice for one in self.services)
+        return self.static and runs_twice(self.services)
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,12 @@ the update, and a rollback is only an update towards another primary deployment.
 
 A node is replaced in one of two ways. *Swap*: another task runs beside it, gets a vote, and then
 the old member is removed and released. *Restart*: the old task is released first, and the cluster
-is one voter short until its successor votes. A static membership always restarts.
+is one voter short until its successor votes. A static membership always restarts. In the only
+service of a declared server, ECS may start the successor first; it must then be ready first.
+
+A declared node's answers may be about the whole cluster, so they do not tell which node is down.
+The locks do: during a deployment, the one node that is away gets its lock only when it is ready.
+So ECS remembers it for every execution, and a rollback replaces it at once.
 
 Where the Raft promotes new nodes by itself, nobody can hold back or undo a vote. ECS's percentages
 limit the new voters, a gate holds back only the old member's removal, and a dead member is removed
@@ -39,7 +44,10 @@ from quorumshift.domain.handover.planner import plan, urgent_step
 from quorumshift.domain.handover.steps import Goal, PlanDecision, Step, StepKind
 from quorumshift.domain.rules import Due, DueNode, Gate, Rule
 from quorumshift.domain.text import and_list, comma_list
-from quorumshift.guard.decisions.services import ServiceTasks
+from quorumshift.guard.decisions.outage import is_echo
+from quorumshift.guard.decisions.services import ServiceTasks, may_run_beside
+
+_FEWEST_DECLARED = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +140,9 @@ class _Cluster:
         # `replace` has added a task, and that one takes the place of the node that leaves.
         desired = min(seen.desired, seen.replacement.tasks) if seen.replacement else seen.desired
         wanted = min(seen.desired_voters, facts.policy.wanted_voters(desired) or desired)
-        self.wanted = max(wanted, min(facts.policy.minimum_voters, len(seen.voters)))
+        fewest = _FEWEST_DECLARED if seen.declared else facts.policy.minimum_voters
+        self.wanted = max(wanted, min(fewest, len(seen.voters)))
+        self.beside = not managed and may_run_beside([one.desired for one in services])
         self.surplus = len(self.live) > self.wanted
         # One service may lose its voter while another has two. The total then looks right.
         gaps = [service.desired - self._voters_of(service) for service in services] or [0]
@@ -167,6 +177,9 @@ class _Cluster:
         outdated = [
             n for n in (self.live if self.managed else self.tasks) if not self._is_current(n)
         ]
+        if self.seen.declared and not outdated:  # each may be the one that a scale-in takes
+            crowded = (n for n in self.tasks if self._free_slots(self._service(n)) < 0)
+            return {node.address: self._reason(node, Due.SURPLUS) for node in crowded}
         if any(one.outdated for one in self.services) or not self.managed:
             return {node.address: self._reason(node, Due.OUTDATED) for node in outdated}
         unwanted = (node for node in self.live if node.address not in self._chosen)
@@ -246,6 +259,7 @@ class _Cluster:
             (Rule.BAD_VERSION, self._has_bad_successor),
             (Rule.PROTECTED_BY_OTHERS, self._is_protected_by_others),
             (Rule.ONE_AT_A_TIME, self._is_behind_another),
+            (Rule.SUCCESSOR_NOT_READY, self._lacks_successor),
             (Rule.LOCKS_MISSING, self._lacks_locks),
             (Rule.COPY_ALARM, self._why_alarm_keeps),
             (Rule.NO_ROOM, self._why_no_room),
@@ -254,7 +268,9 @@ class _Cluster:
         return next((rule for rule, holds in rules if holds(node) and rule not in self.skips), None)
 
     def _runs_beside_twins(self, _: Node) -> bool:
-        return not self.managed and any(len(one.tasks) > one.desired for one in self.services)
+        twice = (one for one in self.services if len(one.tasks) > one.desired)
+        static = not (self.managed or self.beside)
+        return static and any(one.outdated or one.desired <= 1 for one in twice)
 
     def _is_in_unknown_cluster(self, _: Node) -> bool:
         return not self.known
@@ -277,6 +293,18 @@ class _Cluster:
 
     def _is_behind_another(self, node: Node) -> bool:
         return node is not self.queue[0] or self._awaits_successor()
+
+    def _lacks_successor(self, node: Node) -> bool:
+        """Whether a new declared node must be ready beside this one, and is not."""
+        comes_first = self.beside and self._service(node).surges and not self._is_current(node)
+        is_there = any(one in self.healthy for one in self._extra)
+        return comes_first and node in self.healthy and self._is_locked(node) and not is_there
+
+    @cached_property
+    def _extra(self) -> list[Node]:
+        """The new declared nodes that run beside all the wanted ones."""
+        new = (node for node in self.tasks if self._is_current(node) and not self._is_locked(node))
+        return [*new] if self.beside and len(self.tasks) > self.seen.desired else []
 
     def _why_alarm_keeps(self, node: Node) -> str:
         """A node that does not answer has no copy to keep."""
@@ -302,10 +330,15 @@ class _Cluster:
             down = any(n.address not in self.due and n not in self.healthy for n in self.live)
             return down or self.short or len(self.seen.voters) != len(self.live)
         counted = [n for n in self.tasks if n in self.healthy or not self._is_current(n)]
+        counted = [n for n in self.tasks if n in counted or self._only_echoes(n)]
         return any(
             sum(node.task in service.tasks for node in counted) < service.desired
             for service in self.services
         )
+
+    def _only_echoes(self, node: Node) -> bool:
+        """Whether a declared node says no because another is away."""
+        return bool(node.report) and self._is_locked(node) and is_echo(self.seen)
 
     def _lacks_locks(self, victim: Node) -> bool:
         """Whether a second voter would be without a lock: the desired count is too low, or somebody
@@ -323,19 +356,28 @@ class _Cluster:
         return node.report is not None and others < quorum(len(self.seen.voters))
 
     def _is_needed_by_its_word(self, node: Node) -> bool:
-        """A declared node goes only while all others are ready. But a bad version's nodes that are
-        not ready wait neither for each other, nor for their own answer."""
-        down = [one for one in self.tasks if one not in self.healthy]
-        broken = [one for one in down if one.task in self._service(one).unproven]
-        if node in broken:
-            return down != broken
-        return down not in ([], [node]) or bool(node.report and node.report.needed)
+        """A ready node goes only while all others are ready, and the cluster can spare it. One that
+        is not ready goes if it is the only one, or was taken down already. A bad version's nodes
+        do not wait for each other, unless every node says no: that may be about just one. If one
+        of them is silent, it is that one."""
+        down = [one for one in self.tasks if one not in (*self.healthy, *self._extra)]
+        others = [one for one in down if one is not node]
+        if node in self.healthy:
+            return bool(others or (node.report and node.report.needed))
+        if not (others and self._is_locked(node)):
+            return False
+        if node.report is None and is_echo(self.seen):
+            return False
+        are_bad = all(one.task in self._service(one).unproven for one in down)
+        is_own = bool(self.healthy) or node.report is None
+        return not (are_bad and is_own and all(map(self._is_locked, others)))
 
     # Locks
 
     def _lock(self, but: Node | None = None) -> Step | None:
         answering = (n for n in self.live if n.report and n.task not in self.unlocked)
         unlocked = [node for node in answering if node is not but and not self._is_locked(node)]
+        unlocked = [node for node in unlocked if node is not self._away(but)]
         unlocked.sort(key=lambda node: (node not in self.healthy, self._is_current(node)))
         for service in self.services:
             its = [node for node in unlocked if node.task in service.tasks]
@@ -344,6 +386,16 @@ class _Cluster:
                     StepKind.LOCK, chosen, f"ECS must not stop a task that {self.seen.verb}s."
                 )
         return None
+
+    def _away(self, but: Node | None) -> Node | None:
+        """The declared node that a deployment has taken down, until it is ready. If there are
+        several, nobody can tell, and each may have data."""
+        deploys = any(n.colour is Colour.GREEN or not self._is_current(n) for n in self.tasks)
+        if not (self.seen.declared and deploys and len(self.tasks) >= self.seen.desired):
+            return None
+        down = (node for node in self.tasks if node not in self.healthy and node is not but)
+        away = [node for node in down if not self._is_locked(node)]
+        return away[0] if len(away) == 1 else None
 
     def _release_unlocked(self) -> Step | None:
         """The operator's own release may have crossed a lock of ours."""
@@ -383,7 +435,7 @@ class _Cluster:
 
     def _stop(self, victim: Node) -> Move:
         why = "The cluster can spare it." if victim in self.healthy else "It is not healthy."
-        if self._is_current(victim):  # ECS would keep it without a lock
+        if self.managed and self._is_current(victim):  # ECS would keep it without a lock
             last = _step(StepKind.END, victim, why)
         elif self._is_locked(victim):
             last = lock_step(StepKind.RELEASE, [victim], why)
@@ -566,7 +618,8 @@ class _Cluster:
         locked = sum(map(self._is_locked, self.tasks))
         room = any(one.may_retire and self._free_slots(one) > 0 for one in self.services)
         leaves = any(map(self._is_current, self.queue)) or leaving_node(self.seen) in self.live
-        return leaves or (room and locked < self.wanted)
+        stops = self.seen.declared and bool(self.seen.incomplete)  # then ``done`` may be due
+        return leaves or stops or (room and locked < self.wanted)
 
     def _awaited(self) -> str:
         if self.victim:
@@ -579,9 +632,12 @@ class _Cluster:
         if not self.whole:
             missing = f"{len(self.healthy)} of {self.wanted} {self.seen.noun}s are there."
             return " ".join(self.seen.incomplete) or missing
+        if self.queue and self._lacks_successor(self.queue[0]):
+            return f"{self._service(self.queue[0]).name} has no new task that is ready."
         if self.queue and (said := self.queue[0].report) and said.needed:
             return f"{self.queue[0].address} {said.needed}."
-        if unlocked := _addresses(node for node in self.healthy if not self._is_locked(node)):
+        protected = (*self._extra, *filter(self._is_locked, self.healthy))
+        if unlocked := _addresses(node for node in self.healthy if node not in protected):
             return f"ECS has no slot to protect {unlocked}."
         if self.seen.desired < self.wanted:
             return f"The desired count is {self.seen.desired}, and {self.wanted} tasks must vote."

@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Node, quo
 from quorumshift.domain.handover.locks import is_ours, is_pinned, lock_step
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.services import Services, ServiceTasks
+from quorumshift.guard.decisions.services import Services, ServiceTasks, as_nodes
 
 LASTING_SECONDS = 30.0
 """An election, or the restart of a server, is over sooner."""
@@ -51,6 +51,9 @@ def outage(seen: ClusterObservation, services: Sequence[ServiceTasks]) -> Outage
     """Return the outage of a static cluster; ``None``: a majority answers, and somebody leads.
     Nobody knows the quorum of declared nodes, but the rules release none while two are down."""
     up = {n.task for n in seen.nodes if n.report and not (seen.declared and n.report.complaint)}
+    if is_echo(seen):
+        return None
+    services = as_nodes(services, up)
     down = [one for one in services if not one.tasks & up]
     needed = len(services) - 1 if seen.declared else quorum(len(services))
     tolerated, says_so = len(services) - needed, says_leaderless(seen)
@@ -61,12 +64,20 @@ def outage(seen: ClusterObservation, services: Sequence[ServiceTasks]) -> Outage
     too_few = sum(bool(one.tasks) for one in services) < needed
     return Outage(
         mute=tuple(one.name for one in down if one.tasks),
-        gone=tuple(one.name for one in down if not one.tasks),
+        gone=tuple(dict.fromkeys(one.name for one in down if not one.tasks)),
         waiting=tuple(one.name for one in down if one.may_retire and one.outdated - one.unlocked),
         leaderless=says_so or (too_few and not seen.declared),
         of_old_nodes=of_old_nodes,
         of_current_nodes=sum(not one.outdated for one in down) > tolerated,
     )
+
+
+def is_echo(seen: ClusterObservation) -> bool:
+    """Whether one declared node is away or silent, and all others say that they are not ready. Then
+    their answer may be about the cluster, and not about themselves."""
+    locked = [node for node in seen.nodes if is_ours(node, seen.at) and node.report]
+    all_say_no = all(node.report and node.report.complaint for node in locked)
+    return seen.declared and len(locked) == seen.desired - 1 and all_say_no
 
 
 def says_leaderless(seen: ClusterObservation) -> bool:
@@ -101,8 +112,8 @@ def rescue(
     nodes has not ended the outage, the version is no fix."""
     nodes = [node for node in seen.nodes if node.task]
     free = (node for node in nodes if not (is_ours(node, seen.at) or is_pinned(node, seen.at)))
-    starting = any(free) or not all(one.tasks for one in each)
-    if starting or not all(node.report for node in new) or len(new) >= quorum(len(each)):
+    starting = any(free) or any(len(one.tasks) < max(1, one.desired) for one in each)
+    if starting or not all(node.report for node in new) or len(new) >= quorum(seen.desired):
         return None
     lasting = {one.name for one in services if one.version.keeps_data}
     due = {task for one in each if one.may_retire and one.name in lasting for task in one.outdated}

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
+from quorumshift.domain.cluster.naming import short_ids
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.rules import Due
@@ -186,6 +187,12 @@ def primaries(services: Services) -> tuple[str, ...]:
     return tuple(one.primary.id for one in services)
 
 
+def runs_twice(services: Services) -> bool:
+    """Whether a static node may have a twin."""
+    beside = may_run_beside([one.described["desiredCount"] for one in services])
+    return not beside and any(one.runs_twice for one in services)
+
+
 def unsettled(services: Services) -> dict[str, Target]:
     """Service → its primary deployment, if another one still has tasks."""
     return {one.name: one.primary for one in services if one.replaced}
@@ -261,9 +268,34 @@ class ServiceTasks:
         return bool(self.outdated and self.current) and len(self.tasks) > self.desired
 
 
+def may_run_beside(desired: Sequence[int]) -> bool:
+    """Whether a new node may run beside an old one although we change no members. That is so if one
+    service has all declared nodes. ``desired``: the count of each service."""
+    return len(desired) == 1 and desired[0] > 1
+
+
+def as_nodes(services: Sequence[ServiceTasks], up: Collection[str | None]) -> list[ServiceTasks]:
+    """Return an item for each wanted node. In a service of several it is named by its task, and a
+    task that is one too many is left out. ``up``: the tasks that serve."""
+    found = []
+    for service in services:
+        if service.desired <= 1:
+            found.append(service)
+            continue
+        ids, one = short_ids({*service.tasks}), replace(service, desired=1)
+        tasks = sorted(service.tasks, key=lambda t: (t not in up, t not in service.outdated, t))
+        for task in tasks[: service.desired]:
+            own = frozenset({task})
+            found.append(replace(one, name=ids[task], tasks=own, outdated=one.outdated & own))
+        absent = replace(one, tasks=frozenset(), outdated=frozenset())
+        found += [absent] * (service.desired - len(tasks))
+    return found
+
+
 def why_twins(services: Sequence[ServiceTasks]) -> str:
     """Say which static nodes run twice, and what that risks; empty: none does."""
-    if not (names := [one.name for one in services if one.has_twins]):
+    names = [one.name for one in services if one.has_twins]
+    if not names or may_run_beside([one.desired for one in services]):
         return ""
     return (
         f"ECS has started a twin beside the task of {', '.join(names)}, because maximumPercent is "

@@ -131,7 +131,12 @@ def remember_version(memory: Memory, seen: Observation, record: Record, gap: flo
     troubles = {t: one for t, one in memory.troubles.items() if now - one.at < _FORGOTTEN_SECONDS}
     # If no node answers, the fault may be that of our network.
     asked = new if any(one.report for one in facts.observation.nodes) else ()
-    asked = tuple(node for node in asked if not (memory.blameless and node.report))
+    # While one is away, a declared node's no may be about that one.
+    excused = memory.blameless or _one_is_away(facts)
+    asked = tuple(node for node in asked if not (excused and node.report))
+    if _one_is_away(facts):
+        answering = {node.task for node in new if node.report}
+        troubles = {task: one for task, one in troubles.items() if task not in answering}
     unwell = (str(node.task) for node in asked if node not in facts.health.healthy)
     missed = tuple(task for task in unwell if task in memory.voted)
     for task in {*missed} & {*memory.missed}:  # one alone may be a reply that only we have missed
@@ -147,6 +152,13 @@ def remember_version(memory: Memory, seen: Observation, record: Record, gap: flo
     return memory.having(
         troubles=troubles, missed=missed, earlier_alarms=earlier, elections=elections
     )
+
+
+def _one_is_away(facts: Facts) -> bool:
+    """Whether a declared node has no task, or one that has never been ready."""
+    seen = facts.observation
+    back = sum(node in facts.health.healthy or is_ours(node, seen.at) for node in seen.nodes)
+    return seen.declared and back < seen.desired
 
 
 def _has_no_member(new: Sequence[Node], memory: Memory) -> bool:

@@ -102,7 +102,8 @@ def with_services(
     owners = {task: one.name for one in services for task in one.tasks}
     revisions = service.service.revisions()
     tasks = {row.address: row.task for row in rows}
-    names = stable_names(tasks, owners if service.settings.services else {})
+    own = (one for one in services if service.settings.services and one.desired <= 1)
+    names = stable_names(tasks, {task: one.name for one in own for task in one.tasks})
     voters = [row for row in rows if row.standing is RaftRole.VOTER]
     absent = [row.address for row in voters if not row.task]
     others = {*service.settings.services} - {owners.get(str(row.task)) for row in voters}

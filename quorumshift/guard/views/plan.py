@@ -166,6 +166,8 @@ class _Future:
             for node in seen.nodes
         )
         self.seen = replace(seen, nodes=tuple(coloured))
+        if seen.declared and self.facts.health.healthy:  # a task that is stopping will stop
+            self.seen = replace(self.seen, incomplete=())
         self.path: list[PathRow] = []
         self.order: list[NodeTurn] = []
         self.imagined: list[Node] = []
@@ -289,6 +291,8 @@ class _Future:
     def _add(self, node: Node) -> None:
         """With static membership a new task comes back as the member that lacks one."""
         gone = next((one for one in self.seen.voters if not one.task), None)
+        if self.seen.declared:
+            node = replace(node, role=RaftRole.VOTER, raft_id=node.address)
         if gone and not self._managed and node.role is RaftRole.NON_MEMBER:
             self._put(gone, replace(node, role=gone.role, raft_id=gone.raft_id))
         else:
@@ -300,10 +304,12 @@ class _Future:
             service, tasks=service.tasks - {node.task}, outdated=service.outdated - {node.task}
         )
         is_member, leads = node.role is not RaftRole.NON_MEMBER, node.address == self._leader
-        self.order.append(NodeTurn(node.address, service.name, is_member, leads))
+        restarts = is_member and len(self._services[service.name].tasks) < service.desired
+        restarts = restarts if self.seen.declared else is_member
+        self.order.append(NodeTurn(node.address, service.name, restarts, leads))
         self._unhealthy.add(node.address)
         dead = Node(node.address, Colour.NONE, node.role, raft_id=node.raft_id)
-        self._put(node, dead if is_member else None)
+        self._put(node, dead if is_member and not self.seen.declared else None)
         if leads:
             healthy = (one for one in self.seen.voters if one.address not in self._unhealthy)
             winner = max(healthy, key=lambda one: one.colour is Colour.GREEN, default=node)
@@ -364,7 +370,8 @@ def summary(prospect: PlanPreview) -> str:
     """Say in which order the nodes are replaced, and how safe that is."""
     if not prospect.safe or not prospect.order:
         return ""
-    several = len({turn.service for turn in prospect.order}) > 1
+    services = [turn.service for turn in prospect.order]
+    several = len({*services}) == len(services) > 1
     ids = stable_names({node.address: node.task for node in prospect.observation.nodes}, {})
     names = [turn.service if several else ids[turn.address] for turn in prospect.order]
     if prospect.observation.declared:

@@ -12,6 +12,7 @@ class Consul(AutopilotKind):
     name = "consul"
     title = "Consul"
     images = (name,)
+    variables = ("CONSUL_LOCAL_CONFIG", "CONSUL_BIND_INTERFACE")
     # The tests have no Consul that can transfer leadership, so a team has to ask for it.
     defaults = MappingProxyType(
         {"raft.port": 8500, "raft.peer_port": 8300, "raft.without": [TRANSFER]}

@@ -38,6 +38,8 @@ class Declared(ServerKind):
 
         return KEYS
 
+    counts_votes = False
+
     def server(self, configuration: Configuration) -> str:
         return configuration.raft.options.server or self.name
 
@@ -60,8 +62,8 @@ class Declared(ServerKind):
     def requests(self, settings: Settings) -> frozenset[StepKind]:
         from quorumshift.domain.handover.steps import StepKind
 
-        both = (StepKind.DRAIN, StepKind.DONE)
-        return frozenset(one for one in both if getattr(settings.raft_options, one))
+        keys = {"drain": StepKind.DRAIN, "done": StepKind.DONE, "handover": StepKind.TRANSFER}
+        return frozenset(kind for key, kind in keys.items() if getattr(settings.raft_options, key))
 
     def one_way(self, settings: Settings) -> OneWay | None:
         from quorumshift.servers.declared.upgrades import ONE_WAY
@@ -82,13 +84,26 @@ class Declared(ServerKind):
         return bool(settings.raft_options.empty_disk)
 
     def judge_task(self, settings: Settings, definition: Mapping[str, Any]) -> Iterable[Finding]:
-        if name := settings.raft_options.ready_container:
-            containers = definition.get("containerDefinitions") or ()
+        from quorumshift.servers.declared.upgrades import why_outdated
+
+        table, containers = settings.raft_options, definition.get("containerDefinitions") or ()
+        risks = {"ready": "no node would ever be ready", "spare": "nobody asks about the cluster"}
+        for question, then in risks.items():
+            if not (name := getattr(table, f"{question}_container")):
+                continue
             if any(one["name"] == name and one.get("healthCheck") for one in containers):
-                yield Finding("ready", f"the container {name} has a health check")
+                yield Finding(question, f"the container {name} has a health check")
             else:
-                seen = f"no container {name} has a health check, so no node would ever be ready"
-                yield Finding("ready", seen, "add it, or correct raft.declared.ready_container")
+                seen = f"no container {name} has a health check, so {then}"
+                fix = f"add it, or correct raft.declared.{question}_container"
+                is_absent = all(one["name"] != name for one in containers)
+                yield Finding(question, seen, fix, unsure=question == "spare" and is_absent)
+        if why := why_outdated(table):
+            fix = (
+                f"run `quorumshift init --server {table.server} --config preset.toml`, and copy "
+                "its [raft.declared]"
+            )
+            yield Finding("preset", f"it is outdated: {why}", fix, unsure=True)
 
     def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Group]:
         from quorumshift.servers.declared.doctor import try_declaration

@@ -1,18 +1,28 @@
-"""Asks the nodes what ``[raft.declared]`` says, and sends its two requests."""
+"""Asks the nodes what ``[raft.declared]`` says, and sends its requests."""
 
 from __future__ import annotations
 
 import base64
 import json
+import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Any, NamedTuple, NoReturn
 
-from quorumshift.adapters.access import Access
-from quorumshift.adapters.connection import MOST_BYTES, CallFailed, Security, endpoint, in_parallel
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.connection import (
+    MOST_BYTES,
+    CallFailed,
+    Security,
+    TimedOut,
+    Untrusted,
+    endpoint,
+    in_parallel,
+)
 from quorumshift.adapters.http import SUCCESS, request
 from quorumshift.domain.cluster.observation import (
+    Colour,
     Membership,
     RaftMember,
     RaftRole,
@@ -22,12 +32,14 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.servers.declared.config import Declaration, Question
-from quorumshift.servers.mapping import filled, pick, request_of
+from quorumshift.servers.declared.config import VALUES, Declaration
+from quorumshift.servers.declared.members import strays
+from quorumshift.servers.declared.questions import Question
+from quorumshift.servers.mapping import PLACEHOLDER, filled, request_of
 
 _SECONDS = 3.0
 """For one request. No step is done on an observation that took much longer."""
-_LONGEST_VALUE = 40
+_UNTRUSTED = "; check the ca in raft.secret, and raft.tls_name, which may be like *.example.com"
 _MISTAKES = {
     **dict.fromkeys(range(300, 400), "a redirect, which is not followed; name its target"),
     **dict.fromkeys((401, 403), "a refusal; check the user or token in raft.secret"),
@@ -37,12 +49,21 @@ _MISTAKES = {
 
 class Answer(NamedTuple):
     """``text``: the request, and what came back. ``came``: the node has answered at all.
-    ``usable``: with a yes or a no."""
+    ``usable``: with a yes or a no. ``value``: what was read. ``late``: the request was sent, and
+    its answer did not come in time. ``fails``: its status is no success."""
 
     yes: bool
     text: str
     came: bool = True
     usable: bool = True
+    value: Any = None
+    late: bool = False
+    fails: bool = False
+
+
+class _Said(NamedTuple):
+    report: Report
+    members: Any = None
 
 
 @dataclass(slots=True)
@@ -56,99 +77,170 @@ class DeclaredNodes:
 
     def observe_tasks(self, tasks: Sequence[Task]) -> RaftView:
         """Ask all tasks at once."""
-        return self._view({task.address: task.healthy for task in tasks})
+        return self._view({task.address: task for task in tasks})
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """The same where ECS is not known, so no container counts as healthy."""
-        return self._view(dict.fromkeys(addresses, ()))
+        return self._view({at: Task("", at, Colour.BLUE, ready=True) for at in addresses})
 
-    def _view(self, healthy: Mapping[str, Sequence[str]]) -> RaftView:
+    def _view(self, tasks: Mapping[str, Task]) -> RaftView:
         if self.table.calls:
             self.access.refresh()
-        found = in_parallel(lambda at: self._report(at, healthy[at]), [*healthy])
-        reports = {one.raft_id: one for one in found if isinstance(one, Report)}
-        if healthy and not reports:
+        found = in_parallel(lambda at: self._report(tasks[at]), [*tasks])
+        said = {one.report.raft_id: one for one in found if isinstance(one, _Said)}
+        if tasks and not said:
             return RaftView((), Membership.UNKNOWN, {}, tuple(map(str, found)))
-        members = tuple(RaftMember(at, at, RaftRole.VOTER) for at in healthy)
+        reports = {at: one.report for at, one in said.items()}
+        answers = {at: one.members for at, one in said.items() if one.members is not None}
+        for at, why in strays(answers, [at for at in tasks if tasks[at].locked_until]).items():
+            reports[at] = Report(at, 0, None, 0, 0, complaint=why)
+        members = tuple(RaftMember(at, at, RaftRole.VOTER) for at in tasks)
         return RaftView(members, Membership.DECLARED, reports)
 
-    def _report(self, address: str, healthy: Sequence[str]) -> Report | str:
+    def _report(self, task: Task) -> _Said | str:
         """Returns why there is none, as a sentence."""
-        table, complaint, needed = self.table, "", ""
-        if table.ready and not (ready := self.ask("ready", address)).yes:
-            if not ready.came:
-                return f"{address}: {ready.text}."
-            complaint = f"is not ready: {ready.text}"
-        if table.ready_container and table.ready_container not in healthy:
-            complaint = f"is not ready: ECS does not call {table.ready_container} healthy"
-        if table.spare and not (spare := self.ask("spare", address)).yes:
-            needed = f"cannot be spared: {spare.text}"
-        leads = table.leader and not complaint and self.ask("leader", address).yes
-        leader = address if leads else None
-        return Report(address, 0, leader, 0, 0, complaint=complaint, needed=needed)
+        table, address = self.table, task.address
+        ready = self.ask("ready", address)
+        if not ready.came:
+            return f"{address}: {ready.text}."
+        ready = _by_container(table.ready_container, task) or ready
+        if ready.yes and table.members:
+            ready = self.read("members", address)
+        if not ready.yes:
+            return _Said(Report(address, 0, None, 0, 0, complaint=f"is not ready: {ready.text}"))
+        leads = bool(table.leader) and self.ask("leader", address).yes
+        report = Report(address, 0, address if leads else None, 0, 0)
+        if task.colour is Colour.BLUE:  # no other is going to be released
+            report = self._before_release(report, task)
+        return _Said(report, ready.value if table.members else None)
+
+    def _before_release(self, report: Report, task: Task) -> Report:
+        # The deployment that adds the container must be able to replace the tasks without it.
+        name = self.table.spare_container if self.table.spare_container in task.containers else ""
+        spare = _by_container(name, task) or self.ask("spare", task.address)
+        drained = self.ask("drained", task.address)
+        undrained = "" if drained.yes else f"is not drained yet: {drained.text}"
+        return replace(
+            report,
+            needed="" if spare.yes else f"cannot be spared: {spare.text}",
+            undrained="still leads" if self.table.handover and report.leader else undrained,
+        )
 
     def ask(self, name: str, address: str, path: str = "") -> Answer:
-        """Ask one of ``QUESTIONS``. No answer means no. ``path``: instead of its own."""
-        question, values = Question.parse(getattr(self.table, name)), _values(address)
-        answer, status, body = self._call("GET", address, path or filled(question.path, values))
-        if not answer.usable:
-            return answer
-        if not question.pointer or status not in SUCCESS:
-            return answer._replace(yes=not question.pointer and str(status) in question.values)
+        """Ask one of ``QUESTIONS``, up to its first no. No answer means no, and no question means
+        yes. ``path``: instead of its own."""
+        texts = []
+        for line in getattr(self.table, name).splitlines():
+            question = Question.parse(line)
+            answer = self._get(name, address, question._replace(path=path or question.path))
+            if not answer.yes:
+                return answer
+            texts.append(answer.text)
+        return Answer(True, "; ".join(texts))
+
+    def read(self, name: str, address: str) -> Answer:
+        """Ask for one of ``VALUES``. It says yes if there is one."""
+        return self._get(name, address, Question.of_value(getattr(self.table, name)))
+
+    def _get(self, name: str, address: str, question: Question) -> Answer:
+        if isinstance(own := self._own(address, str(question)), Answer):
+            return own
+        answer, status, body = self._call("GET", address, filled(question.path, own))
+        if not (answer.usable and question.reads_json):
+            return answer._replace(yes=answer.usable and str(status) in question.values)
+        fails = answer.fails
         try:
-            value = pick(f"raft.declared.{name}", question.pointer, _json(body))
+            value = question.value_in(_json(body), f"raft.declared.{name}", own)
         except ValueError as error:
-            return Answer(False, f"{answer.text}, but {error}", usable=False)
-        word = value if isinstance(value, str) else json.dumps(value)
-        wanted = (one.replace("{address}", values["address"]) for one in question.values)
-        shown = "no single value" if isinstance(value, dict | list) else word[:_LONGEST_VALUE]
-        return Answer(word in wanted, f"{answer.text} with {question.pointer} = {shown}")
+            return answer if fails else Answer(False, f"{answer.text}, but {error}", usable=False)
+        yes, found = (True, "") if name in VALUES else question.meaning(value, own)
+        return answer._replace(
+            yes=yes and not fails, text=answer.text + self._masked(found), value=value
+        )
+
+    def _own(self, address: str, text: str) -> dict[str, str] | Answer:
+        """The values for the placeholders in a text, or why there are none."""
+        own = {"address": endpoint(address)[0]}
+        if "{id}" not in text:
+            return own
+        if not (answer := self.read("id", address)).yes:
+            return answer
+        if not re.fullmatch(r"[\w.@:-]{1,255}", str(answer.value)):
+            return Answer(False, f"{answer.text}, but raft.declared.id is no name", usable=False)
+        return own | {"id": str(answer.value)}
+
+    def _masked(self, text: str) -> str:
+        """A stranger may echo our credentials."""
+        for secret in (one for known in self.access.known.logins for one in _secrets(known)):
+            text = text.replace(secret, "***")
+        return text
 
     def send(self, name: str, address: str) -> Answer:
-        """Send one of ``CHANGES``."""
-        method, path, body = request_of(getattr(self.table, name), _values(address))
-        answer, status, _ = self._call(method, address, path, body)
-        return answer._replace(yes=answer.usable and status in SUCCESS)
+        """Send one of ``CHANGES``, unless its condition says no."""
+        condition = self.ask(f"{name}_if", address) if name != "handover" else Answer(True, "")
+        if not condition.yes:
+            left_out = condition.usable and not condition.fails
+            text = f"it is left out: {condition.text}" if left_out else condition.text
+            return condition._replace(yes=left_out, text=text)
+        if isinstance(own := self._own(address, text := getattr(self.table, name)), Answer):
+            return own
+        method, path, body = request_of(text, own)
+        answer, _, _ = self._call(method, address, path, body)
+        return answer._replace(yes=answer.usable and not answer.fails)
 
     def _call(
         self, method: str, address: str, path: str, body: Mapping[str, Any] | None = None
     ) -> tuple[Answer, int, bytes]:
-        """No body is quoted: a stranger may echo our credentials."""
-        security, known = self.access.security, self.access.known
-        if known.username and not known.token:
-            pairs = (f"{one.username}:{one.password}".encode() for one in known.logins)
-            tokens = (f"Basic {base64.b64encode(pair).decode()}" for pair in pairs)
-            security = Security(security.tls, security.name, *tokens)
         try:
-            with request(address, self.port, path, body or {}, _SECONDS, security, method) as got:
+            with request(
+                address, self.port, path, body or {}, _SECONDS, self._security, method
+            ) as got:
                 status, text = got.status, got.read(MOST_BYTES)
                 is_page = "html" in got.getheader("Content-Type", "").lower()
         except CallFailed as error:
-            return Answer(False, f"{method} {path}: {error}", came=False, usable=False), 0, b""
+            said = f"{method} {path}: {error}{_UNTRUSTED * isinstance(error, Untrusted)}"
+            late = isinstance(error, TimedOut)
+            return Answer(False, said, came=False, usable=False, late=late), 0, b""
         mistake = _MISTAKES.get(status, "")
         if status == HTTPStatus.OK and is_page and text.lstrip().startswith(b"<"):
             mistake = "a web page, perhaps for a login; name a path of the API"
         said = f"{method} {path} answered {status}{mistake and f', {mistake}'}"
-        return Answer(False, said, usable=not mistake), status, text
+        return Answer(False, said, usable=not mistake, fails=status not in SUCCESS), status, text
+
+    @property
+    def _security(self) -> Security:
+        security, known = self.access.security, self.access.known
+        if known.token and self.table.token_header:
+            token, *old = (one.token for one in known.logins)
+            security = replace(security, header=self.table.token_header)
+        elif known.username and not known.token:
+            token, *old = (f"Basic {_basic(one)}" for one in known.logins)
+        else:
+            return security
+        return replace(security, token=token, old_token="".join(old))
 
     def drain(self, raft_id: str, via: Sequence[str]) -> None:
-        """Send ``drain`` to the node that stops next."""
-        self._change("drain", [raft_id])
+        """Prepare the node that stops next. A handover may take longer than we wait."""
+        self.access.refresh()
+        leads = self.table.handover and self.ask("leader", raft_id).yes
+        if leads and not ((answer := self.send("handover", raft_id)).yes or answer.late):
+            raise _error("handover", answer)
+        if self.table.drain:
+            self._change("drain", [raft_id])
 
     def done(self, via: Sequence[str]) -> None:
         """Send ``done`` to every node that answers, if it names one; else to one of them."""
-        each = "{address}" in self.table.done
+        self.access.refresh()
+        each = PLACEHOLDER.search(self.table.done)
         for some in ([one] for one in via) if each else [via]:
             self._change("done", some)
 
     def _change(self, name: str, addresses: Sequence[str]) -> None:
-        self.access.refresh()
         answer = Answer(False, "no node answers", came=False)
         for address in addresses:
             if (answer := self.send(name, address)).yes:
                 return
-        error = ChangeRefused if answer.came and not answer.usable else Transient
-        raise error(f"raft.declared.{name}: {answer.text}")
+        raise _error(name, answer)
 
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
         raise ChangeRefused("the members of a declared server are never changed")
@@ -156,8 +248,24 @@ class DeclaredNodes:
     admit = promote = transfer = remove = _refuse
 
 
-def _values(address: str) -> dict[str, str]:
-    return {"address": endpoint(address)[0]}
+def _by_container(name: str, task: Task) -> Answer | None:
+    """The no of a container's health check."""
+    if not name or name in task.healthy:
+        return None
+    return Answer(False, f"ECS does not call {name} healthy")
+
+
+def _error(name: str, answer: Answer) -> Exception:
+    error = ChangeRefused if answer.came and not answer.usable else Transient
+    return error(f"raft.declared.{name}: {answer.text}")
+
+
+def _basic(known: NodeCredentials) -> str:
+    return base64.b64encode(f"{known.username}:{known.password}".encode()).decode()
+
+
+def _secrets(known: NodeCredentials) -> tuple[str, ...]:
+    return tuple(filter(None, (known.token, known.username and _basic(known), known.password)))
 
 
 def _json(body: bytes) -> Any:

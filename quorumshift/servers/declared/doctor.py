@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 from quorumshift.config.reading import load_raft
 from quorumshift.doctor.checks import Checklist, Group
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.servers.declared.config import CHANGES, PAGE, QUESTIONS, Declaration
-from quorumshift.servers.declared.control import DeclaredNodes
+from quorumshift.servers.declared.config import PAGE, QUESTIONS, Declaration
+from quorumshift.servers.declared.control import Answer, DeclaredNodes
+from quorumshift.servers.declared.members import strays
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -23,7 +24,11 @@ _MEANINGS = {
     "ready": ("not ready", "ready"),
     "spare": ("it must not stop now", "it may stop"),
     "leader": ("it does not lead", "it leads"),
+    "drain_if": ("drain would be left out", "drain would be sent"),
+    "drained": ("a drain has work to do", "a drain would be over"),
+    "done_if": ("done would be left out", "done would be sent"),
 }
+_MUST_SAY_YES = ("ready", "spare")
 
 
 def try_declaration(
@@ -37,11 +42,13 @@ def try_declaration(
     if options.spare:
         raise InvalidRequest("a declared server admits no node; leave --spare out")
     client = DeclaredNodes(table, nodes.port, access, dialect)
-    groups = [_ask(client, address) for address in nodes.addresses]
+    read = {at: client.read("members", at) for at in nodes.addresses if table.members}
+    outside = strays({at: one.value for at, one in read.items() if one.yes}, ())
+    groups = [_ask(client, at, read.get(at), outside.get(at, "")) for at in nodes.addresses]
     return [*groups, _send(client, nodes.addresses[0], change=options.change)]
 
 
-def _ask(client: DeclaredNodes, address: str) -> Group:
+def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray: str) -> Group:
     checks = Checklist(address)
     for name in (one for one in QUESTIONS if one in client.table.calls):
         answer = client.ask(name, address)
@@ -52,15 +59,22 @@ def _ask(client: DeclaredNodes, address: str) -> Group:
             checks.warn(name, f"{seen}, but so is {_NO_PATH}", "name a path that can say no")
         else:
             fix = f"wait until it is, or correct raft.declared.{name}"
-            checks.require(answer.yes or name == "leader", name, seen, fix)
-    if client.table.ready_container:
-        checks.skip("only ECS knows it: run `quorumshift doctor`", "ready_container")
+            checks.require(answer.yes or name not in _MUST_SAY_YES, name, seen, fix)
+    if members:
+        seen = f"{members.text}: it {stray or 'is in the cluster'}" if members.yes else members.text
+        fix = "give it the peers of the others, or correct raft.declared.members"
+        checks.require(members.yes and not stray, "members", seen, fix)
+    for name in ("ready_container", "spare_container"):
+        if getattr(client.table, name):
+            checks.skip("only ECS knows it: run `quorumshift doctor`", name)
     return checks.group()
 
 
 def _send(client: DeclaredNodes, address: str, *, change: bool) -> Group:
     checks = Checklist("requests")
-    for name in CHANGES:
+    if client.table.handover:
+        checks.skip("it would move the leadership", "handover")
+    for name in ("drain", "done"):
         if name not in client.table.calls:
             checks.skip("it is not declared", name)
         elif change:

@@ -1,4 +1,5 @@
-"""The upgrades that the makers of the presets' servers do not let anybody undo.
+"""The upgrades that the makers of the presets' servers do not let anybody undo, and the presets
+that are outdated.
 
 They are here and not in the presets, so that they also hold for a file that an earlier release has
 drafted. For any other server ``deployment.irreversible`` says it.
@@ -7,8 +8,11 @@ drafted. For any other server ``deployment.irreversible`` says it.
 from __future__ import annotations
 
 from quorumshift.guard.decisions.versions import MINOR, PATCH, OneWay
+from quorumshift.servers.declared.config import Declaration
 
 ONE_WAY = {
+    # "Upgrade Elasticsearch": a node cannot be downgraded.
+    "elasticsearch": OneWay(("elasticsearch",), PATCH, at_first_start=True),
     # An older node exits on a folder that a newer one has opened (OpenSearch issue 2405).
     "opensearch": OneWay(("opensearch",), PATCH, at_first_start=True),
     # "Upgrading RabbitMQ", section "Downgrades": they are not supported, and may work for a patch.
@@ -19,3 +23,20 @@ ONE_WAY = {
     "cockroachdb": OneWay(("cockroach",), MINOR, at_first_start=False),
 }
 """``raft.declared.server`` → its rule."""
+_LACKS = {
+    "kafka": ("spare_container", "ready asks about the whole cluster, so a fix may have to wait"),
+    "opensearch": (
+        "done_if",
+        "an upgrade can wait for green in vain, and done erases your own setting",
+    ),
+    "qdrant": ("members", "a node that reaches no peer counts as ready"),
+    "rabbitmq": ("members", "a node that has founded a cluster of its own counts as ready"),
+    "weaviate": ("members", "a node that is alone counts as ready, and none while one catches up"),
+}
+"""``raft.declared.server`` → a key that its preset has since 0.4.0, and the risk without it."""
+
+
+def why_outdated(table: Declaration) -> str:
+    """Say what a file risks that has an earlier preset; empty: nothing."""
+    key, risk = _LACKS.get(table.server, ("server", ""))
+    return "" if getattr(table, key) else risk

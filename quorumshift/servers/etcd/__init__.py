@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 class Etcd(ServerKind):
     name = "etcd"
+    images = (name,)
+    variables = ("ETCD_INITIAL_", "ETCD_LISTEN_")
 
     # Configuration
 

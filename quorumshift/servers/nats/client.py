@@ -172,7 +172,7 @@ class NatsClient:
                     max_reconnect_attempts=1,
                     reconnect_time_wait=0,
                     tls=security.tls,
-                    tls_hostname=security.name or None,
+                    tls_hostname=None if security.has_patterns else security.name or None,
                     tls_handshake_first=address in self._tls_first,
                     user=known.username or None,
                     password=known.password or None,

@@ -68,6 +68,7 @@ class Vault(ServerKind):
     manual = "docs/vault.md"
     rejoins_on_empty_disk = False  # it would vote at once, without its log
     images = ("vault", "openbao")
+    variables = ("VAULT_LOCAL_CONFIG", "VAULT_CLUSTER_ADDR", "VAULT_RAFT_")
     has_raft_check = True
 
     def raft_check(

@@ -20,6 +20,7 @@ from quorumshift.adapters.connection import (
     Untrusted,
     endpoint,
     in_parallel,
+    name_at,
     speaks_tls,
     url_host,
 )
@@ -248,9 +249,10 @@ class VaultRaft:
                 "leader_ca_cert": access.known.ca,
                 "leader_client_cert": access.known.certificate,
                 "leader_client_key": access.known.key,
-                "leader_tls_servername": access.security.name,
             }
         try:
+            if access.speaks_tls:
+                body["leader_tls_servername"] = name_at(host, port, LONG_SECONDS, access.security)
             self._client.public(address, f"{RAFT}/join", body, LONG_SECONDS)
         except CallFailed as error:
             raise Transient(f"Cannot {what}: {error}. {LOOK_AGAIN}") from None

@@ -69,7 +69,8 @@ class ZooKeeper(ServerKind):
 
     manual = "docs/zookeeper.md"
     rejoins_on_empty_disk = True  # the leader sends it a snapshot
-    images = ("zookeeper", "cp-zookeeper")
+    images = ("zookeeper", "cp-zookeeper", "zkServer")
+    variables = ("ZOO_MY_ID", "ZOO_SERVERS", "ZOOKEEPER_SERVER")
     has_raft_check = True
 
     def judge_container(

@@ -28,6 +28,7 @@ from tests.crash.rolling.world import (
     LATE,
     RETIRE,
     ROLLING_ENGINES,
+    SHAPES_AND_ANSWERS,
     RollingWorld,
 )
 from tests.crash.verdict import Wrong
@@ -42,6 +43,7 @@ ATTENDED_ENGINES = tuple(
     for _ in range(3 if ":static" in one and "declared" not in one else 1)
 )
 """Static members count thrice: only they can be mended without a quorum."""
+ATTENDED_DECLARED = tuple(one + ATTENDED for one in SHAPES_AND_ANSWERS if ",outside" in one)
 LONGER_SECONDS = 300.0
 """For so much longer a guarded cluster may be without a quorum."""
 DAY_SECONDS = 2 * 3600.0

@@ -18,6 +18,7 @@ from quorumshift.servers.declared.control import Answer, DeclaredNodes
 DECLARATION = Declaration(
     ready="/state#/ready = true",
     spare="/state#/spare = true",
+    members="/state#/members",
     leader="/state#/leads = true",
     drain="POST /drain",
     done="POST /done",
@@ -26,11 +27,13 @@ TRAILING = 250
 
 
 class Server:
-    """``early``: a node says "ready" as soon as its task runs. ``drained``: the tasks that ran at
-    the drain; ``None``: nothing is switched off."""
+    """``early``: a node says "ready" as soon as its task runs. ``lone``: so does one that has not
+    joined, but it sees only itself. ``wide``: none is ready while one is missing. ``drained``: the
+    tasks that ran at the drain; ``None``: nothing is switched off."""
 
-    def __init__(self, world, *, early):
-        self.world, self.early, self.drained = world, early, None
+    def __init__(self, world, how):
+        self.world, self.drained = world, None
+        self.early, self.lone, self.wide = (one in how for one in ("early", "lone", "wide"))
 
     def drain(self, whom, via):
         self.drained = self.drained or {*self.world.service.tasks}
@@ -42,16 +45,21 @@ class Server:
         """``reports``: of the nodes that Raft could be asked about."""
         world = self.world
         runs = any(one.running and one.address == address for one in world.service.tasks)
-        if address not in reports and not (runs and self.early and reports):
+        node = world.cluster.at(address)
+        runs = runs and not (node and not node.up)  # one that hangs says nothing
+        if address not in reports and not (runs and (self.early or self.lone) and reports):
             return None
         last = len(world.cluster.log)
         up = (one for one in world.cluster.voters() if one.up and last - one.applied <= TRAILING)
         whole = {one.address for one in up}
         replicated = self.drained is None or self.drained >= {*world.service.tasks}
         report = reports.get(address)
+        ready = address in whole and bool(report) and report.leader is not None
+        alone = self.lone and not report
         return {
-            "ready": self.early or (address in whole and report.leader is not None),
-            "spare": replicated and len(whole - {address}) >= quorum(world.size),
+            "ready": self.early or alone or (ready and not (self.wide and len(whole) < world.size)),
+            "members": 1 if alone else world.size,
+            "spare": replicated and len(whole - {address}) >= quorum(len(world.cluster.voters())),
             "leads": bool(report) and report.leader == report.raft_id,
         }
 
@@ -63,9 +71,9 @@ class Nodes(DeclaredNodes):
         super().__init__(server.world.settings.raft_options, 0, Access(), KIND.full_capabilities)
         self._server, self._raft, self._reports = server, raft, {}
 
-    def _view(self, healthy):
-        self._reports = self._raft.observe([*healthy]).reports
-        return super()._view(healthy)
+    def _view(self, tasks):
+        self._reports = self._raft.observe([*tasks]).reports
+        return super()._view(tasks)
 
     def _call(self, method, address, path, body=None):
         if method == "POST":

@@ -221,7 +221,12 @@ class RollingWatcher(Watcher):
     def before_step(self) -> None:
         """Remember what ``stepped`` compares with."""
         self._kept, self._locked = self.kept(), self.locked()
-        self._locked_quorum = len(self._locked) >= quorum(len(self.world.cluster.voters()))
+        self._locked_quorum = len(self._locked) >= self._lockable_quorum()
+
+    def _lockable_quorum(self) -> int:
+        """In a pool, ECS has a slot for the task that is one more only after a release."""
+        voters = len(self.world.cluster.voters())
+        return quorum(min(voters, self.world.size) if self.world.service.shape.pooled else voters)
 
     def stepped(self, step: str, before: int, stood: bool, died: int) -> None:
         """See there."""
@@ -240,7 +245,7 @@ class RollingWatcher(Watcher):
         doomed = len(self.voting()) > len(kept) and world.hub.now - service.turned_at < STEP_SECONDS
         if given_up and len(kept) + unseen + doomed < least:
             self.say("second", f"{step} left {len(kept)} voters, while another one is missing")
-        if self._locked_quorum and len(locked) + unseen < quorum(len(world.cluster.voters())):
+        if self._locked_quorum and len(locked) + unseen < self._lockable_quorum():
             self.say("exposed", f"{step} left only {len(locked)} voters locked")
         shown = self.bad_since is not None and world.hub.now - self.bad_since > MEASURED_SECONDS
         scaled_in = len(self._locked) > service.desired

@@ -48,6 +48,18 @@ class Shape:
     static: bool = False
     joins: bool = False
     """Whether a new node becomes a voter by itself, even one that is about to crash."""
+    pooled: bool = False
+    """Whether the server also drops a dead member by itself, as OpenSearch does."""
+
+    def percent(self, size: int) -> tuple[int, int]:
+        """A pool has room for exactly one task less or more."""
+        if not self.pooled:
+            return self.least, self.most
+        return (
+            (100 - math.ceil(100 / size), 100)
+            if self.stops_first
+            else (100, 100 + math.ceil(100 / size))
+        )
 
     @property
     def stops_first(self) -> bool:
@@ -67,6 +79,11 @@ JOINING = {
     "joining": Shape(100, 134, joins=True),
     "each-joining": Shape(0, 100, per_node=True, joins=True),
 }
+POOLS = {
+    "pool": Shape(66, 100, joins=True, pooled=True),
+    "pool-beside": Shape(100, 134, joins=True, pooled=True),
+}
+"""One service of a declared server."""
 
 
 class Scheduler(Service):
@@ -128,7 +145,7 @@ class Scheduler(Service):
         per_node = {f"node-{number}": [task] for number, task in enumerate(tasks, 1)}
         services = per_node if shape.per_node else {SETTINGS.service: tasks}
         self.counts = {name: len(its) for name, its in services.items()}
-        self.percent = dict.fromkeys(services, (shape.least, shape.most))
+        self.percent = dict.fromkeys(services, shape.percent(size))
         self.nodes = dict(zip(per_node, cluster.nodes.values(), strict=True))
         for name, its in services.items():
             one = self.completed[name] = self._add(name, revision, hub.now - 86_400)
@@ -244,6 +261,7 @@ class Scheduler(Service):
         if task in task.set.tasks and (node := self.cluster.at(task.address)):
             node.cut = False
         super().end(task, reason, again=again)
+        self._drop_dead()
 
     def boot(self, address: str) -> None:
         """See there. A static node comes back under its id, and has to catch up."""
@@ -268,6 +286,8 @@ class Scheduler(Service):
         cluster = self.cluster
         if task in self._joined:
             return
+        if self.shape.pooled and cluster.leads() and (dead := cluster.at(task.address)):
+            self._drop(dead)
         if not cluster.leads() or cluster.at(task.address):  # a dead member may have its address
             self.hub.after(REACTS_SECONDS, lambda: self.boot(task.address))
             return
@@ -275,7 +295,19 @@ class Scheduler(Service):
         raft_id, log = str(len(cluster.nodes) + 1), len(cluster.log)
         cluster.nodes[raft_id] = MemoryNode(task.address, raft_id, True, cluster.now, log)
         cluster.commit({**cluster.config(), raft_id: RaftRole.VOTER})
+        self._drop_dead()
         self.touch()
+
+    def _drop_dead(self) -> None:
+        cluster, runs = self.cluster, {task.address for task in self.tasks}
+        for dead in [
+            one for one in cluster.voters() if self.shape.pooled and one.address not in runs
+        ]:
+            if len(cluster.voters()) > self.desired and cluster.leads():
+                self._drop(dead)
+
+    def _drop(self, dead: MemoryNode) -> None:
+        self.cluster.commit({k: v for k, v in self.cluster.config().items() if k != dead.raft_id})
 
     def _add(self, name: str, revision: str, at: float) -> TaskSet:
         one = TaskSet(f"ecs-svc/{len(self.made) + 1}", "", revision, at, name, 0)
@@ -286,6 +318,7 @@ class Scheduler(Service):
 
     def _schedule(self) -> None:
         self._due = False
+        self._drop_dead()
         for name, count in self.counts.items():
             primary = self.primaries[name]
             if self.breaker and self.failed[primary] >= BREAKER_FAILURES:

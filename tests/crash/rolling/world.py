@@ -2,8 +2,8 @@
 (somebody else deploys), ``deaf`` (all events are lost), ``same`` (the revision that runs is
 deployed again), ``hold`` (``roll_back_others = false``), ``older`` (the file lacks that key),
 ``unbaked`` (no bake), ``passive`` (``replace_due_nodes = false``), ``asks`` (an approval is
-configured), ``stingy`` (ECS renews no lock of an outdated task), ``declared`` (the server is
-known only by a declaration), ``early`` (it then says "ready" at once), ``tagged`` (revisions name
+configured), ``stingy`` (ECS renews no lock of an outdated task), ``declared`` (the server is known
+only by a declaration, with the answers ``early``, ``wide`` or ``lone``), ``tagged`` (revisions name
 one tag, which each build moves), ``forced`` (the same, and no revision is registered), ``anew``
 (ECS's own rollback keeps no task, and resolves the tag again) and ``one-way`` (the new version
 converts its volume, and the file says so). ``sleeps``: ``may_scale_to_zero = true``. All else is as
@@ -49,6 +49,7 @@ from tests.crash.rolling.scheduler import (
     FAILS_CHECK,
     HANGS_AS_VOTER,
     JOINING,
+    POOLS,
     RETIRED,
     SHAPES,
     Scheduler,
@@ -75,6 +76,16 @@ ROLLING_ENGINES = tuple(
 DECLARED_ENGINES = tuple(
     f"{ROLLING}:static,declared{who}"
     for who in ("", ",outside", ",outside,deaf", ",outside,older", ",deaf")
+)
+SHAPES_AND_ANSWERS = (
+    *(f"{ROLLING}:static,declared,outside,{answers}" for answers in ("wide", "lone", "early")),
+    *(
+        f"{ROLLING}:{shape},declared{how}"
+        for shape in POOLS
+        for how in ("", ",outside", ",outside,wide", ",outside,lone")
+    ),
+    f"{ROLLING}:pool,declared,outside,early",
+    f"{ROLLING}:pool-beside,declared,outside,older",
 )
 BREAKER, UPDATE, REVERT, CHECKS, CLOSED = "breaker", "update", "revert", "checks", "closed"
 TWINS, RETIRE, DRAIN = "twins", "retire", "drain"
@@ -215,7 +226,7 @@ class RollingWorld(World):
 
     def __init__(self, schedule: Schedule = (), size: int = 3, *, engine: str, **more: Any) -> None:
         shape, *how = (engine.partition(":")[2] or next(iter(SHAPES))).split(",")
-        self._shape = (SHAPES | JOINING)[shape]
+        self._shape = (SHAPES | JOINING | POOLS)[shape]
         self.deploys_itself, self.is_deaf = "outside" not in how, "deaf" in how
         self._how, self._updating = how, 0
         self.dice: random.Random | None = None
@@ -234,11 +245,11 @@ class RollingWorld(World):
             self.service.digests = dict.fromkeys(self.service.made, DIGEST)
         self.service.renews = "stingy" not in how
         self.service.flawed = self.watcher.flaw_strikes
-        if self._shape.joins:
+        if self._shape.joins and not self._shape.pooled:
             self.raft.dialect = AUTOMATIC
             self.raft.admit = lambda address, via: None
             self._shortcuts = {**self._shortcuts, "quorumshift.wiring.Wiring.dialect": AUTOMATIC}
-        self.server = Server(self, early="early" in how) if "declared" in how else None
+        self.server = Server(self, how) if "declared" in how else None
         if self.server:
             self.raft.drain, self.raft.done = self.server.drain, self.server.done
             self._shortcuts = {**self._shortcuts, **IN_TURN}
@@ -258,7 +269,8 @@ class RollingWorld(World):
 
     def _make_settings(self, engine: str) -> Settings:
         checked = any(one.kind in (CHECKS, FAILS_CHECK) for one in self.schedule)
-        declared = {"dialect": "declared", "raft_options": DECLARATION}
+        table = replace(DECLARATION, empty_disk=self._shape.pooled)
+        declared = {"dialect": "declared", "raft_options": table}
         return replace(
             SERVICE,
             **(declared if "declared" in self._how else {}),
@@ -267,7 +279,8 @@ class RollingWorld(World):
             engine=engine,
             deployment_config=ROLLING,
             services=tuple(self.service.counts) if self._shape.per_node else (),
-            membership=STATIC if self._shape.static else MANAGED,
+            membership=STATIC if self._shape.static or self._shape.pooled else MANAGED,
+            pooled=self._shape.pooled,
             watched_alarms=[ALARM],
             policy=Policy(lock_minutes=MOST_MINUTES),
             node_bake_seconds=0 if "unbaked" in self._how else SERVICE.node_bake_seconds,

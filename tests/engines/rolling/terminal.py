@@ -98,7 +98,7 @@ class Terminal:
         text = _CONFIGURATION.format(
             alarm=ALARM, deployment=deployment, server=server, size=world.size
         )
-        if services := list(world.settings.services):
+        if (services := list(world.settings.services)) or world.settings.pooled:
             membership = world.settings.membership
             text += _PER_NODE.format(services=json.dumps(services), membership=membership)
         self._configuration = folder / "quorumshift.toml"

@@ -164,6 +164,15 @@ class TaskResponses(EC2ContainerServiceResponse):
 
         return find
 
+    def put_account_setting_default(self) -> ActionResult:
+        """There is one user, so the default is that user's setting."""
+        return self.put_account_setting()
+
+    def list_account_settings(self) -> ActionResult:
+        """moto refuses the names that it does not know."""
+        name, settings = self._get_param("name"), self.ecs_backend.account_settings
+        return ActionResult({"settings": [v for k, v in settings.items() if name in (None, k)]})
+
     def _cluster(self) -> str:
         return str(self._get_param("cluster", "default"))
 

@@ -73,7 +73,7 @@ def _ways(options: argparse.Namespace) -> dict[str, Way]:
     what.check(what.program.sample)
     if not what.rolls:
         return WAYS
-    arms = arms or (deploying.baseline(per_node=what.per_node), guarded)
+    arms = arms or (deploying.baseline(per_node=what.per_node, declared=what.teams_own), guarded)
     return {way.name: way for way in arms}
 
 

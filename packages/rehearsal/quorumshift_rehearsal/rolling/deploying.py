@@ -179,9 +179,9 @@ WAY_OF_FAULT = {Action.TWINS: WITH_TWINS, Action.MOVE_TAG: BY_TAG, Action.HANG_M
 """The faults that say who deploys, and how."""
 
 
-def baseline(*, per_node: bool) -> Way:
+def baseline(*, per_node: bool, declared: bool = False) -> Way:
     """The deployment without a guard. The new tasks of one service must then vote by themselves."""
     about = "ECS restarts every node at once" if per_node else "new tasks vote by themselves"
-    return Way(
-        "baseline", f"{about}; nothing is locked", not per_node, 10.0, Unguarded, guarded=False
-    )
+    about = "ECS replaces every node at once" if declared and not per_node else about
+    joins = not (per_node or declared)
+    return Way("baseline", f"{about}; nothing is locked", joins, 10.0, Unguarded, guarded=False)

@@ -33,10 +33,10 @@ _BEFORE, _DURING = Moment(Phase.BEFORE), Moment(Phase.DURING)
 _FIRST_LOCK = Moment(Phase.STEP, 1, StepKind.LOCK)
 
 
-def check_fault(fault: Fault, *, per_node: bool) -> None:
+def check_fault(fault: Fault, *, per_node: bool, declared: bool = False) -> None:
     """Raise ``CannotStart`` for a fault or a moment that this shape does not have."""
     name, at, _ = fault.name.partition("@")
-    known = IN_SERVICE_PER_NODE if per_node else IN_ONE_SERVICE
+    known = IN_SERVICE_PER_NODE if per_node else IN_BOTH_SHAPES if declared else IN_ONE_SERVICE
     if name not in known:
         shape = "one service for each node" if per_node else "one service"
         raise CannotStart(

@@ -2,11 +2,14 @@
 
 Each runs one stock server, and stops it before it starts the next (0/100). The members are listed
 by their names in Cloud Map, and their data are on EFS, so a node comes back under its old id.
+
+A declared server may instead have one service without a volume, which starts one task more first.
 """
 
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -87,6 +90,8 @@ class NodeServices:
     """The network mode on instances; ``None``: Fargate."""
     sidecar: str = ""
     """The name of a container that carries the server's ``ready_command``; empty: there is none."""
+    each: int = 1
+    """How many nodes a service runs."""
 
     @property
     def hosts(self) -> list[str]:
@@ -99,7 +104,7 @@ class NodeServices:
         ecs.create_cluster(clusterName=self.cluster)
         volume, registries = self.create_volume(), self.create_registries()
         if self.ec2:
-            count = len(self.names)
+            count = len(self.names) * self.each + (self.each > 1)
             add_instances(engine, self.cluster, network.subnets, network.security_group, count)
         if not self._has_interfaces:
             point_names_at_instances(self.world, engine, registries)
@@ -115,8 +120,9 @@ class NodeServices:
     def service(self, name: str, registry: str) -> dict[str, Any]:
         """The other arguments of CreateService for one node."""
         subnets = self.network.subnets
-        subnet = subnets[self.names.index(name) % len(subnets)]
-        where = {"subnets": [subnet], "securityGroups": [self.network.security_group]}
+        own = [*subnets] if self.each > 1 else [subnets[self.names.index(name) % len(subnets)]]
+        least, most = (100, math.ceil(100 + 100 / self.each)) if self.each > 1 else (0, 100)
+        where = {"subnets": own, "securityGroups": [self.network.security_group]}
         awsvpc = {
             "serviceRegistries": [{"registryArn": registry}],
             "networkConfiguration": {"awsvpcConfiguration": where},
@@ -124,9 +130,9 @@ class NodeServices:
         return {
             "cluster": self.cluster,
             "serviceName": name,
-            "desiredCount": 1,
+            "desiredCount": self.each,
             "launchType": "EC2" if self.ec2 else "FARGATE",
-            "deploymentConfiguration": {"minimumHealthyPercent": 0, "maximumPercent": 100},
+            "deploymentConfiguration": {"minimumHealthyPercent": least, "maximumPercent": most},
             **(awsvpc if self._has_interfaces else {}),
         }
 
@@ -157,6 +163,9 @@ class NodeServices:
         """The arguments of RegisterTaskDefinition for one node."""
         hosts = dict(zip(self.names, self.hosts, strict=True))
         variables = (self.server.node if self.server else _etcd_node)(name, hosts, _VOLUME)
+        volumes = [{"name": "data", "efsVolumeConfiguration": {"fileSystemId": volume}}]
+        if self.server and self.each > 1:
+            variables, volumes = self.server.pool(hosts[name], self.each), []
         ports = self.server.ports if self.server else (CLIENT_PORT, PEER_PORT)
         logs = {"group": self._log_group(name), "region": REGION, "stream-prefix": "ecs"}
         container = {
@@ -165,7 +174,7 @@ class NodeServices:
             "essential": True,
             "portMappings": [{"containerPort": port, "hostPort": port} for port in ports],
             "environment": [{"name": key, "value": value} for key, value in variables.items()],
-            "mountPoints": [{"sourceVolume": "data", "containerPath": _VOLUME}],
+            "mountPoints": [{"sourceVolume": "data", "containerPath": _VOLUME}] * len(volumes),
             "logConfiguration": {
                 "logDriver": "awslogs",
                 "options": {f"awslogs-{key}": value for key, value in logs.items()},
@@ -178,7 +187,7 @@ class NodeServices:
             "cpu": "256",
             "memory": "512",
             "executionRoleArn": self.network.execution_role,
-            "volumes": [{"name": "data", "efsVolumeConfiguration": {"fileSystemId": volume}}],
+            "volumes": volumes,
             "containerDefinitions": [container, *self._sidecars(image)],
         }
 

@@ -88,18 +88,19 @@ def for_rolling(plain: Configuration, speed: float, *, bakes: bool) -> dict[str,
     return changed
 
 
-def for_node_services(plain: Configuration, nodes: int, network: Network) -> dict[str, Any]:
-    """Further overrides, with which it adopts one service of a stock server for each node."""
+def for_node_services(plain: Configuration, count: int, network: Network) -> dict[str, Any]:
+    """Further overrides, with which it adopts so many services of a stock server."""
     services = plain.cluster.services
-    if len(services) != nodes:
-        services = tuple(f"{plain.service.name}-{number}" for number in range(1, nodes + 1))
+    if len(services) != count:
+        numbered = (f"{plain.service.name}-{number}" for number in range(1, count + 1))
+        services = tuple(numbered) if count > 1 else (plain.service.name,)
     return (
         _defaults(plain, _OF_CREATED_TASKS)
         | ({} if sample_of(plain).stock else _OF_ETCD)
         | {
             "discovery.cloud_map": "",
             "names.family": services[0],
-            "cluster.services": list(services),
+            "cluster.services": list(services) if count > 1 else [],
             "adopt.service": True,
             "adopt.cluster": True,
             "adopt.vpc": network.vpc,

@@ -1,8 +1,8 @@
 """What a rehearsal needs to know of an unmodified server.
 
 Three processes use it: the rehearsal, its observer and its load. They share only the stage's
-``folder``. One service is created from the kind's ``starter/rolling.toml``; a service for each node
-is the team's own, and is adopted.
+``folder``. One service is created from the kind's ``starter/rolling.toml``. A service for each
+node, and any of a declared server, is the team's own, and is adopted.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import http.client
 import json
 import os
 import shutil
+import ssl
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -40,9 +41,12 @@ def ask_json(
     body: Any = None,
     seconds: float = 10,
     headers: Mapping[str, str] | None = None,
+    tls: ssl.SSLContext | None = None,
 ) -> Any:
     """Call a server's HTTP API. Raises ``OSError``, also for a status that is no success."""
     connection = http.client.HTTPConnection(address, port, timeout=seconds)
+    if tls:
+        connection = http.client.HTTPSConnection(address, port, timeout=seconds, context=tls)
     try:
         sent = {"Content-Type": "application/json", **(headers or {})}
         connection.request(method, path, body and json.dumps(body), sent)
@@ -83,8 +87,8 @@ class NodeView(NamedTuple):
 
 
 class Store:
-    """The server's usual client. Many calls run at once, none is repeated, and a failure raises any
-    ``Exception``. The load gives up after ten seconds."""
+    """The server's usual client. Many calls run at once, and only that client repeats one. A
+    failure raises any ``Exception``. The load gives up after ten seconds."""
 
     async def put(self, key: str, value: str) -> str | None:
         """Return when the write is acknowledged: the address that was asked, if that is known."""
@@ -142,6 +146,11 @@ class StockServer:
         """Return the variables of the service ``name``, which runs one node. ``hosts``: each
         service's name in Cloud Map. ``volume``: where EFS is mounted, the same for all."""
         raise NotImplementedError
+
+    def pool(self, host: str, count: int) -> dict[str, str]:
+        """Return the variables of one service with all nodes of a declared server, and no volume.
+        ``host``: its name in Cloud Map. Empty: the server cannot run so."""
+        return {}
 
     def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
         """Do what an operator does once, when the first tasks run. It is called until it returns

@@ -1,4 +1,4 @@
-"""OpenSearch without its security plugin, a service for each node. A key is a document."""
+"""OpenSearch without its security plugin. A key is a document."""
 
 from __future__ import annotations
 
@@ -8,11 +8,13 @@ import logging
 import os
 import re
 import sys
+import tomllib
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from awsstage.cloudmap import hosts as cloud_map
+from quorumshift.adopt import presets
 from quorumshift_rehearsal.stock.base import (
     OWN_ADDRESS,
     Image,
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
 
 _PORT, _INDEX = 9200, "keys"
+_ANY_DISK = {"cluster.routing.allocation.disk.threshold_enabled": "false"}
 _JVM = (
     "-Xms256m -Xmx256m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -XX:-UseG1GC -XX:+UseSerialGC "
     "-Xlog:disable -Dopensearch.networkaddress.cache.ttl=1 "
@@ -35,7 +38,7 @@ _JVM = (
 )
 """Small, because several share this machine; and a name is cached for a second only."""
 _ENTRYPOINT = f"""{OWN_ADDRESS}
-import shutil, sys
+import contextlib, shutil, socket, sys, time
 home = os.path.dirname(os.path.dirname(sys.argv[1]))
 shutil.copytree(home + "/config", "config")
 os.makedirs(home + "/plugins", exist_ok=True)
@@ -46,12 +49,30 @@ with open("config/jvm.options", "w") as file:
 os.environ.update(OPENSEARCH_PATH_CONF=os.path.abspath("config"), OPENSEARCH_TMPDIR=os.getcwd())
 given = {{key: value for key, value in os.environ.items() if "." in key}}
 given.update({{"network.host": address, "path.logs": os.path.abspath("logs")}})
+given.setdefault("path.data", os.path.abspath("data"))
+def is_in_cluster(peer):
+    try:
+        with urllib.request.urlopen(f"http://{{peer}}:{_PORT}", timeout=2) as answer:
+            return json.load(answer)["cluster_uuid"] != "_na_"
+    except OSError:
+        return False
+while count := int(os.environ.get("FOUNDERS", 0)):
+    given["node.name"], peers = address, []
+    with contextlib.suppress(OSError):
+        peers = socket.gethostbyname_ex(given["discovery.seed_hosts"])[2]
+    if any(map(is_in_cluster, peers)):
+        break
+    if len(peers) == count and address in peers:
+        given["cluster.initial_cluster_manager_nodes"] = ",".join(peers)
+        break
+    time.sleep(0.5)
 user = ["unshare", "--map-user=1000", "--map-group=1000"] if os.getuid() == 0 else []
 command = [*user, sys.argv[1], *(f"-E{{key}}={{value}}" for key, value in given.items())]
 os.execvp(command[0], command)
 """
 """As in the official image, a variable with a dot in its name is a setting, and the server is not
-root. A task's user namespace has one user, so it takes another namespace to change that."""
+root. A task's user namespace has one user, so it takes another namespace to change that. The
+tasks of one service found a cluster only if none of their peers is in one."""
 
 
 class OpenSearch(StockServer):
@@ -83,15 +104,26 @@ class OpenSearch(StockServer):
             "path.data": f"{volume}/{name}",
             "discovery.seed_hosts": ",".join(hosts.values()),
             "cluster.initial_cluster_manager_nodes": ",".join(hosts),
-            "cluster.routing.allocation.disk.threshold_enabled": "false",
+            **_ANY_DISK,
         }
 
+    def pool(self, host: str, count: int) -> dict[str, str]:
+        """See ``StockServer``."""
+        return {"FOUNDERS": str(count), "discovery.seed_hosts": host, **_ANY_DISK}
+
+    def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
+        """Without volumes, the sample has what ``init`` drafts for such a service."""
+        if per_node or plain.raft.options.empty_disk:
+            return {}
+        drafted = tomllib.loads(presets.text(self.name, plain.service.name, empty_disks=True))
+        return {f"raft.declared.{k}": value for k, value in drafted["raft"]["declared"].items()}
+
     def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
-        """Create an index with a copy on every node."""
+        """Create an index with a shard for each node, and one replica, as by default."""
         if ask_json(addresses[0], _PORT, "/_cluster/health")["number_of_nodes"] < len(addresses):
             return False
         if not ask_json(addresses[0], _PORT, f"/{_INDEX}*"):
-            copies = {"settings": {"number_of_replicas": len(addresses) - 1}}
+            copies = {"settings": {"number_of_shards": len(addresses)}}
             ask_json(addresses[0], _PORT, f"/{_INDEX}", "PUT", copies)
         return ask_json(addresses[0], _PORT, "/_cluster/health")["status"] == "green"
 
@@ -119,30 +151,27 @@ class OpenSearch(StockServer):
 
 
 class _Documents(Store):
-    """Through opensearch-py, with a client for each node."""
+    """Through opensearch-py. As by default, it tries another node if one cannot be reached."""
 
     def __init__(self, addresses: Callable[[], list[str]]) -> None:
         logging.getLogger("opensearch").setLevel(logging.CRITICAL)
         self._addresses = addresses
-        self._clients: dict[str, Any] = {}
+        self._clients: dict[frozenset[str], Any] = {}
 
-    def _client(self, address: str) -> Any:
+    @property
+    def _client(self) -> Any:
         from opensearchpy import AsyncOpenSearch
 
-        if address not in self._clients:
-            self._clients[address] = AsyncOpenSearch([f"{address}:{_PORT}"], max_retries=0)
-        return self._clients[address]
+        if (hosts := frozenset(self._addresses())) not in self._clients:
+            self._clients[hosts] = AsyncOpenSearch([f"{one}:{_PORT}" for one in hosts])
+        return self._clients[hosts]
 
-    async def put(self, key: str, value: str) -> str:
-        address = self._addresses()[0]
-        await self._client(address).index(index=_INDEX, id=key, body=json.dumps({"value": value}))
-        return address
+    async def put(self, key: str, value: str) -> None:
+        await self._client.index(index=_INDEX, id=key, body=json.dumps({"value": value}))
 
     async def get(self, key: str) -> str | None:
-        found = await self._client(self._addresses()[0]).get(
-            index=_INDEX, id=key, params={"preference": "_primary", "ignore": 404}
-        )
-        return found["_source"]["value"] if found["found"] else None
+        found = await self._client.get(index=_INDEX, id=key, params={"ignore": 404})
+        return found["_source"]["value"] if found.get("found") else None
 
     async def close(self) -> None:
         await asyncio.gather(*(one.close() for one in self._clients.values()))

@@ -305,6 +305,7 @@ class EcsService:
                 zone=str(task.get("availabilityZone") or ""),
                 instance=task_id(task.get("containerInstanceArn") or ""),
                 healthy=tuple(sorted(_healthy(task))),
+                containers=tuple(sorted(one["name"] for one in task.get("containers") or ())),
                 spot=task.get("capacityProviderName") == SPOT,
                 successor=deployment is None
                 and address in ended

@@ -1,0 +1,108 @@
+"""Parses the questions of a declaration, and says what an answer means."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from quorumshift.servers.mapping import PATH, PLACEHOLDER, POINTER, pick
+
+_UNLESS = " unless "
+_LONGEST_VALUE, _LONGEST_REASON = 40, 160
+_FORMS = 'must be like "/ready", "/ready = 204" or "/health#/status = green"'
+
+
+class Question(NamedTuple):
+    """One request, and what is read of its JSON.
+
+    ``PATH[#POINTER][ = A | B]``: yes if the field, or without a pointer the status, has one of the
+    ``values``. ``PATH unless EXPRESSION``: yes if the request succeeds, and that JMESPath
+    expression finds only ``false`` or something empty. What else it finds is the reason.
+    """
+
+    path: str
+    pointer: str = ""
+    values: tuple[str, ...] = ()
+    expression: str = ""
+
+    @classmethod
+    def parse(cls, text: str) -> Question:
+        """Raises ``ValueError`` with the rest of a sentence that begins with the key."""
+        text = text.removeprefix("GET ")
+        if _UNLESS in text:
+            path, _, expression = text.partition(_UNLESS)
+            return cls(_path(path.strip()), expression=_compiled(expression))
+        where, *wanted = re.split(r"\s+==?\s*|\s*==?\s+|==", text, maxsplit=1)
+        path, mark, pointer = where.partition("#")
+        values = tuple(
+            filter(None, (one.strip().strip("\"'") for one in "".join(wanted).split("|")))
+        )
+        if re.search(r"\s[!<>~]|[!<>~]$", where) or any(re.search(", | or ", v) for v in values):
+            raise ValueError('can only list the values that mean yes, as in "= green | yellow"')
+        if not re.fullmatch(f"{PATH}({POINTER})?", PLACEHOLDER.sub("1", where)):
+            raise ValueError(_FORMS)
+        if mark and not values:
+            raise ValueError(f'must say which value means yes, as in "{where} = true"')
+        if not mark and not all(re.fullmatch(r"[25]\d\d", one) for one in values):
+            raise ValueError('has no pointer such as "#/status", so its values must be statuses')
+        return cls(path, mark + pointer, values or ("200",))
+
+    @classmethod
+    def of_value(cls, text: str) -> Question:
+        """Parse ``PATH#POINTER`` or ``PATH#EXPRESSION``, which asks for a value."""
+        path, _, rest = text.removeprefix("GET ").partition("#")
+        if not rest or " = " in rest:
+            raise ValueError('must be like "/status#/name" or "/cluster#members[].name"')
+        if rest.startswith("/"):
+            return cls(_path(path), f"#{rest}")
+        return cls(_path(path), expression=_compiled(rest))
+
+    @property
+    def reads_json(self) -> bool:
+        """Whether the status is not enough."""
+        return bool(self.pointer or self.expression)
+
+    def value_in(self, document: Any, key: str, own: Mapping[str, str]) -> Any:
+        """Return what it points at. ``own``: the node's values for the placeholders. Raises
+        ``ValueError``."""
+        if self.pointer:
+            return pick(key, self.pointer, document)
+        import jmespath
+
+        found = jmespath.search(_filled(self.expression, own), document)
+        if found is None:  # a misspelt field must not mean yes
+            raise ValueError(f"the expression of {key} finds nothing in it")
+        return found
+
+    def meaning(self, value: Any, own: Mapping[str, str]) -> tuple[bool, str]:
+        """Return whether a value means yes, and how to say what was found."""
+        word = value if isinstance(value, str) else json.dumps(value)
+        if self.expression:
+            yes = value is False or value in ("", [], {})
+            return yes, "" if yes else f" with {word[:_LONGEST_REASON]}"
+        wanted = [_filled(one, own) for one in self.values]
+        wanted = [one.lower() for one in wanted] if isinstance(value, bool) else wanted
+        shown = "no single value" if isinstance(value, dict | list) else word[:_LONGEST_VALUE]
+        return word in wanted, f" with {self.pointer} = {shown}"
+
+
+def _filled(text: str, own: Mapping[str, str]) -> str:
+    return PLACEHOLDER.sub(lambda found: own[found[1]], text)
+
+
+def _path(path: str) -> str:
+    if not re.fullmatch(PATH, PLACEHOLDER.sub("1", path)):
+        raise ValueError(f'has {path!r} where a path such as "/status" must be')
+    return path
+
+
+def _compiled(expression: str) -> str:
+    import jmespath  # botocore brings it
+
+    try:
+        jmespath.compile(PLACEHOLDER.sub("1", expression))
+    except ValueError as error:
+        raise ValueError(f"has no JMESPath expression: {str(error).splitlines()[0]}") from None
+    return expression
