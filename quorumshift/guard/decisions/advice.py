@@ -18,7 +18,7 @@ from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
 from quorumshift.domain.recovery.lone_restart import PAGE
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.memory import Limits, Observation
-from quorumshift.guard.decisions.outage import Outage, do, known_broken, outage
+from quorumshift.guard.decisions.outage import Outage, do, is_echo, known_broken, outage
 from quorumshift.guard.decisions.record import Record, Status
 from quorumshift.guard.decisions.services import ServiceTasks, as_nodes
 
@@ -40,8 +40,7 @@ def next_step(seen: Observation, limits: Limits) -> str:
         back = "run `quorumshift rollback`, unless you know of another cause than the version"
         return "deploy a fixed version" if watch.irreversible else back
     if nodes := hung(seen, limits):
-        name = _name(nodes[0], seen)
-        return f"read the log of {name}, which has dropped out; run `quorumshift replace {name}`"
+        return _replace(nodes[0], seen)
     found = outage_of(seen, limits)
     return _without_command(found, seen) if found else ""
 
@@ -59,16 +58,47 @@ def before_all(seen: Observation, limits: Limits) -> str:
         return _without_command(found, seen)
     if (coming := _coming(seen)) and known_broken(cluster, seen.services) and not found.gone:
         return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
+    if not (broken := _to_unlock(found, seen)):
+        logs = f"read the logs of {and_list(found.mute)}, and unlock only the one that is the cause"
+        return f"stop no task, because the data end with the tasks; {logs}"
     return (
         f"if the deployment that waits is the fix, run `quorumshift unlock "
-        f"{' '.join(found.waiting)}`; it shows what may be lost, and asks"
+        f"{' '.join(broken)}`; it shows what may be lost, and asks"
     )
+
+
+def _to_unlock(found: Outage, seen: Observation) -> list[str]:
+    """If no declared node is ready, a no may be about another one. Without a volume, that is no
+    reason to give up a node's data."""
+    cluster, lasting = seen.facts.observation, all(s.version.keeps_data for s in seen.services)
+    if lasting or seen.facts.health.healthy or not cluster.declared:
+        return [*found.waiting]
+    silent = {_name(node, seen) for node in cluster.nodes if node.task and not node.report}
+    return [name for name in found.waiting if name in silent]
 
 
 def if_held(seen: Observation, limits: Limits) -> str:
     """Return what replaces the end of a hold as advice: to go back does not help old nodes."""
     found = outage_of(seen, limits)
+    if not found and (nodes := [n for n in hung(seen, limits) if n.task in _taken_back(seen)]):
+        return _replace(nodes[0], seen)
     return _without_command(found, seen) if found and found.of_old_nodes else ""
+
+
+def _replace(node: Node, seen: Observation) -> str:
+    name = _name(node, seen)
+    return f"read the log of {name}, which has dropped out; run `quorumshift replace {name}`"
+
+
+def _taken_back(seen: Observation) -> set[str | None]:
+    """The tasks that a rollback has made current again: they are older than an outdated one. If we
+    had just released such a task, ECS no longer stops it."""
+    outdated, found = {task for one in seen.tasks for task in one.outdated}, set()
+    for service in seen.services if seen.facts.observation.declared else ():
+        arns = [task.arn for task in service.tasks]
+        last = max((at for at, arn in enumerate(arns) if arn in outdated), default=0)
+        found |= {*arns[:last]} - outdated
+    return found
 
 
 def _outlasts_rollback(found: Outage, seen: Observation) -> bool:
@@ -118,6 +148,8 @@ def hung(seen: Observation, limits: Limits) -> list[Node]:
     facts, cluster = seen.facts, seen.facts.observation
     if outage_of(seen, limits):
         spare = [node for node in known_broken(cluster, seen.services) if not node.report]
+    elif is_echo(cluster):
+        spare = [node for node in cluster.nodes if not node.report]
     elif facts.known and not cluster.unsupported:
         needed = cluster.desired - 1 if cluster.declared else quorum(len(cluster.voters))
         out = [n for n in cluster.nodes if not _takes_part(n, declared=cluster.declared)]
@@ -126,7 +158,8 @@ def hung(seen: Observation, limits: Limits) -> list[Node]:
         return []
     kept = (one for one in _marked(seen) if one.may_retire and one.name not in _judged(seen))
     current = {task for one in kept for task in one.current}
-    return [n for n in spare if n.task in current and is_ours(n, cluster.at)]
+    old = {n.task for n in spare if is_ours(n, cluster.at)} | _taken_back(seen)
+    return [n for n in spare if n.task in current and n.task in old]
 
 
 def _takes_part(node: Node, *, declared: bool) -> bool:

@@ -48,6 +48,7 @@ from quorumshift.guard.decisions.outage import is_echo
 from quorumshift.guard.decisions.services import ServiceTasks, may_run_beside
 
 _FEWEST_DECLARED = 2
+_OF_THE_VERSION = (Rule.CHECKS, Rule.BAKING)
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,8 +276,15 @@ class _Cluster:
     def _is_in_unknown_cluster(self, _: Node) -> bool:
         return not self.known
 
-    def _is_gated(self, _: Node) -> bool:
+    def _has_stand_in(self, node: Node) -> bool:
+        """Whether the cluster relies on a new node beside this broken one. That one needs its lock,
+        or a rollback would take a second node down."""
+        return node not in self.healthy and any(one in self.healthy for one in self._extra)
+
+    def _is_gated(self, node: Node) -> bool:
         """A swap that has begun is finished, unless the gate undoes it."""
+        if self.gate and self.gate.rule in _OF_THE_VERSION and self._has_stand_in(node):
+            return False
         swapping = self.managed and not self.automatic and (self.surplus or self.learners)
         return bool(self.gate and (self.gate.undoes or not swapping))
 
@@ -357,14 +365,14 @@ class _Cluster:
 
     def _is_needed_by_its_word(self, node: Node) -> bool:
         """A ready node goes only while all others are ready, and the cluster can spare it. One that
-        is not ready goes if it is the only one, or was taken down already. A bad version's nodes
+        is not ready goes if only one is missing, or was taken down already. A bad version's nodes
         do not wait for each other, unless every node says no: that may be about just one. If one
         of them is silent, it is that one."""
         down = [one for one in self.tasks if one not in (*self.healthy, *self._extra)]
         others = [one for one in down if one is not node]
         if node in self.healthy:
             return bool(others or (node.report and node.report.needed))
-        if not (others and self._is_locked(node)):
+        if not (others and self._is_locked(node)) or len(self.healthy) >= self.seen.desired - 1:
             return False
         if node.report is None and is_echo(self.seen):
             return False

@@ -24,7 +24,7 @@ from quorumshift.domain.text import comma_list
 from quorumshift.guard.decisions.advice import outage_of
 from quorumshift.guard.decisions.copies import current
 from quorumshift.guard.decisions.memory import Limits, Loading, Memory, Observation, Poll, Trouble
-from quorumshift.guard.decisions.outage import Outage
+from quorumshift.guard.decisions.outage import Outage, is_echo
 from quorumshift.guard.decisions.record import Record
 from quorumshift.guard.decisions.services import why_twins
 
@@ -63,7 +63,8 @@ def remember_cluster(last: Poll, seen: Observation) -> Memory:
     unproven = {task for one in marked for task in one.unproven}
     healthy = {str(node.task) for node in facts.health.healthy}
     voters = tuple(sorted(healthy - unproven))
-    if (voters != memory.voters and healthy) or not (healthy or unproven):
+    is_down = not (healthy or unproven or is_echo(facts.observation))
+    if (voters != memory.voters and healthy) or is_down:
         memory = replace(memory, voters=voters, steady_since=now)
     memory = memory.having(voted=dict.fromkeys(voters, now) | dict(memory.voted))
     if (left := sum(len(one.outdated) for one in seen.tasks)) != memory.left:

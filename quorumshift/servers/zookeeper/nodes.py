@@ -269,6 +269,8 @@ def combine(
     )
     if not statuses:
         why = f"No server confirmed the member list ({'; '.join(one.why for one in failed)})."
+        if len(failed) == 1 and failed[0].why.endswith(_NO_LEADER):
+            why += " A leader says that too with leaderServes=no, which is not supported."
         return RaftView((), Membership.UNKNOWN, {}, (why,), unsupported, others), None
     leaders = [one for one in statuses if one.mode == "leader"]
     source = max(statuses, key=lambda one: (one.epoch, one in leaders, one.zxid))

@@ -54,6 +54,7 @@ NO_EVENTS = "ECS's events were lost, so the guard came with its schedule"
 NO_AWS = "the locks held while AWS did not answer"
 SPOKEN_AGAINST = "an alarm, a person or a failure of a new node spoke against the version"
 OLD_VERSION_FAILED = "the version from before failed after a rollback had kept it"
+ALL_SAY_NO = "every node answered no, and its data would have ended with its task"
 _AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deployment")
 _LONGEST_OUTAGE = 1800.0
 
@@ -178,7 +179,9 @@ class AttendedWorld(_Day):
 
     def _judge(self) -> Iterator[Wrong]:
         self.watcher.look()
-        if self.has_data() and not self.is_whole():
+        if self._nobody_can_tell():
+            self._forced = ALL_SAY_NO
+        elif self.has_data() and not self.is_whole():
             yield "sick", f"the data exist, and the advice has ended with: {self.operator.last}"
         until = max(self.hub.now, self.last_fault + EVERY_SECONDS)
         self.twin = twin = Unguarded(self.schedule, self.size, engine=self._engine, until=until)
@@ -193,8 +196,13 @@ class AttendedWorld(_Day):
             # If nobody leads once the version has a member, it may be the cause.
             if any(one.kind in _AGAINST or (one.kind == CUT and one.at) for one in self.schedule):
                 self._forced = SPOKEN_AGAINST
-            else:
+            elif not self._nobody_can_tell():
                 yield "undeployed", "a good version is deployed only without a guard"
+
+    def _nobody_can_tell(self) -> bool:
+        """Whether a node without a volume is cut off, and answers just as the sound ones do."""
+        is_cut = any(one.cut for one in self.cluster.voters())
+        return bool(is_cut and self.service.shape.pooled and self.server and self.server.wide)
 
     def _is_forced(self, seconds: float) -> bool:
         """Whether an exception of docs/guarantees.md explains so many seconds more."""
