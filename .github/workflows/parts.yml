@@ -29,6 +29,7 @@ jobs:
           - vault
           - rabbitmq
           - opensearch
+          - patroni
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     # scripts/servers.sh needs Debian and conda, and a rehearsal needs user namespaces.

@@ -107,7 +107,7 @@ class _Signs(NamedTuple):
 
     def weight(self, one: RunningContainer) -> int:
         """A part of an image's name counts only beside a port: a client's has it too."""
-        run = re.findall(r"(?:^|-c |[;&] |exec )(?:\S*/)?([\w-]+)(?:\.sh)?(?= |$)", one.command)
+        run = re.findall(r"(?:^|-c |[;&] )(?:exec )?(?:\S*/)?([\w-]+)(?:\.sh)?(?= |$)", one.command)
         ports = {self.port, self.peer_port} & {*one.ports}
         telling = ports - _COMMON_PORTS
         in_name = any(word in self.programs for word in re.split("[-_.]", one.image_name))

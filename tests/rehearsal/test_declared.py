@@ -60,11 +60,39 @@ def test_rabbitmq_is_upgraded_from_4_1_to_4_2():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("server", ["rabbitmq", "opensearch"])
-def test_without_the_guard_the_quorum_is_lost(server):
-    unguarded, guarded = rehearse(server, "--service", server, "--baseline").values()
+@pytest.mark.parametrize(
+    ("server", "shape"), [("rabbitmq", "service-per-node"), ("opensearch", "one-service")]
+)
+def test_without_the_guard_the_quorum_is_lost(server, shape):
+    options = ("--service", server, "--engine", "rolling", "--shape", shape)
+    unguarded, guarded = rehearse(server, *options, "--baseline").values()
     assert unguarded["quorum"]["lostSeconds"] > 1
     assert kept(guarded) == ("Deployed", 0, 0)
+
+
+@pytest.mark.slow
+def test_opensearch_is_upgraded_from_2_19_while_indexes_are_created():
+    old = SERVERS / "opensearch-2.19.1/bin/opensearch"
+    if not old.exists():
+        pytest.skip("run scripts/servers.sh")
+    options = ("--service", "opensearch", "--engine", "rolling", "--deployed-by", "outside")
+    result = rehearse("opensearch", *options, QUORUMSHIFT_TEST_OLD_SERVER=str(old))
+    assert kept(result) == ("Deployed", 0, 0)
+    logs = [one.read_text() for one in sorted(Path(result["logs"], "tasks").glob("*.log"))]
+    assert ["version[2.19.1" in one for one in logs] == [True] * 3 + [False] * 3
+    assert "".join(logs).count("creating index") > 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "end"), [((), "Deployed"), (("--fault", "late-crash"), "RolledBack")], ids=repr
+)
+def test_patroni_keeps_every_write_with_tls_and_a_password(fault, end):
+    options = ("--service", "patroni", "--engine", "rolling", "--deployed-by", "outside")
+    result = rehearse("patroni", *options, *fault)
+    assert kept(result) == (end, 0, 0)
+    logs = "".join(one.read_text() for one in Path(result["logs"], "tasks").glob("*.log"))
+    assert ("received switchover request" in logs) == (not fault)
 
 
 @pytest.mark.slow
@@ -81,6 +109,6 @@ def test_a_server_without_a_stand_in_is_refused_with_what_to_do(tmp_path, capsys
     assert "raft check" in capsys.readouterr().err
 
 
-def test_a_declared_server_has_one_shape(capsys):
+def test_a_server_that_needs_its_name_has_one_shape(capsys):
     assert main(["rehearse", "--service", "rabbitmq", "--shape", "one-service"]) == 2
     assert "only with --shape service-per-node" in capsys.readouterr().err

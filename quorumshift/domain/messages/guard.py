@@ -53,6 +53,12 @@ class GuardSender:
             return replace(self, serves=f"The cluster serves. {health or counted}")
         return replace(self, serves="The cluster may NOT serve: no quorum confirms a leader.")
 
+    def addresses(self, text: str) -> str:
+        """Say where the nodes are that a text names. Their peers' logs know only that."""
+        words = {*re.findall(r"[\w-]+", named(text, self.names))}
+        meant = sorted((name, at) for at, name in self.names.items() if name in words)
+        return ", ".join(f"{name} at {at}" for name, at in meant if not at.startswith("arn:"))
+
     def pasteable(self, line: str) -> str:
         """Return a command that needs no file. One that is about the file stays as it is."""
         if line.split()[1] not in OPERATING:

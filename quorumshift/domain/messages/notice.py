@@ -71,6 +71,7 @@ def compose(
     parts = [[subject], facts, [text]]
     if isinstance(service, GuardSender):
         whose = [f"{'guard:':<13}{service.name}", f"{'ECS cluster:':<13}{service.cluster}"]
+        whose += [f"{'addresses:':<13}{found}"] if (found := service.addresses(text)) else []
         parts = [*service.opening(text, commands[0].line), whose + facts]
         commands = [replace(one, line=service.pasteable(one.line)) for one in commands]
         links += [f"Runbook: quorumshift manual runbook#{section}"] * bool(section)

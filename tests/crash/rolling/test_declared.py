@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import replace
 
@@ -11,8 +12,9 @@ from quorumshift.guard.reconciler import Reconciler
 from tests.crash.campaign import run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling import world
+from tests.crash.rolling.attended import ATTENDED, ATTENDED_DECLARED
 from tests.crash.rolling.declared import DECLARATION
-from tests.crash.rolling.scheduler import BAD
+from tests.crash.rolling.scheduler import BAD, POOLS
 from tests.crash.rolling.test_rolling import ends
 from tests.engines.rolling.test_bad_days import cluster, followers, hang, voters
 
@@ -112,3 +114,76 @@ def test_schedules_of_several_end_safely(part):
     found = tally_of_seeds(range(part * 15, (part + 1) * 15), world.DECLARED_ENGINES)
     assert not found.wrong, "\n".join(found.wrong)
     assert found.forced == []
+
+
+# One service, and answers that are about the cluster, early, or from a lone node
+
+
+@pytest.mark.parametrize("answers", ["", ",wide", ",lone"])
+@pytest.mark.parametrize("shape", POOLS)
+def test_one_service_is_deployed_in_either_order(shape, answers):
+    assert ends(f"{shape},declared,outside,unbaked{answers}", "") == ["Deployed"]
+
+
+def test_beside_it_an_old_node_is_released_only_when_its_successor_is_ready():
+    played = world.RollingWorld(
+        read("bad:joins@0", world.KINDS), engine="rolling:pool-beside,declared,outside,lone"
+    )
+    old = {task.address for task in played.service.tasks}
+    assert played.run().wrong == ()
+    assert old & {address for _, address, _ in played.service.ended} == set()
+    assert any("is alone" in " ".join(text.split()) for _, _, text in played.aws.messages)
+
+
+@pytest.mark.parametrize("bad", ["bad:crashes@0", "bad:hangs@0+20", "bad:alarm@0"])
+@pytest.mark.parametrize("shape", ["static", *POOLS])
+def test_a_no_about_the_whole_cluster_keeps_no_bad_node(shape, bad):
+    assert ends(f"{shape},declared,outside,wide", bad) == ["RolledBack"]
+
+
+@pytest.mark.parametrize(
+    ("how", "faults", "size"),
+    [
+        ("static,wide", "hang@0#1", 3),
+        ("pool,wide", "late@720 hang@0#1", 3),
+        ("pool-beside", "hang@0#2 checks@0", 5),
+        ("pool-beside,lone", "hang@0#1 bad:check@0", 3),
+        ("pool-beside", "hang@100#1 bad:voter@0+180", 3),
+        ("pool", "hang@174.5#1 checks@0 stop:deploy@344.7#2", 3),
+    ],
+)
+def test_a_sick_day_is_no_worse_than_without_a_guard(how, faults, size):
+    engine = f"rolling:{how},declared,outside{ATTENDED}"
+    assert run(read(faults, world.KINDS), size, engine=engine).wrong == ()
+
+
+def test_no_unlock_is_advised_for_a_node_that_may_only_echo_and_has_no_volume(cluster):
+    at = cluster("pool,declared,outside,wide")
+    cut = at.world.cluster.at(followers(at)[0].address)
+    cut.up, cut.cut = False, True
+    at.somebody_deploys()
+    at.wait(300)
+    said = " ".join(at.run(0, "status").split())
+    assert ("unlock only the one" in said, "quorumshift unlock" in said) == (True, False)
+    assert at.world.service.ended == []
+
+
+@pytest.mark.slow
+def test_thirty_nodes_take_at_most_eleven_times_as_long_as_three():
+    """The judges fail a history that is too long. A real task's ARN has 100 characters more."""
+    three, thirty = (
+        world.RollingWorld(size=size, engine="rolling:pool,declared,outside,unbaked")
+        for size in (3, 30)
+    )
+    quick, slow = three.run(), thirty.run()
+    assert (slow.wrong, thirty.first.ended.at) == ((), "Deployed")
+    assert slow.lasted <= 11 * quick.lasted
+    payload = json.dumps(thirty.first.data)
+    assert len(payload) + 100 * payload.count("arn:10.") < 256 * 1024
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engines", [world.SHAPES_AND_ANSWERS, ATTENDED_DECLARED], ids=len)
+def test_every_shape_and_answer_ends_safely(engines):
+    found = tally_of_seeds(range(2 * len(engines)), engines)
+    assert not found.wrong, "\n".join(found.wrong)

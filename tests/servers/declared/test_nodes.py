@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
+import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
+import trustme
 
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.cli.main import main
@@ -16,6 +19,7 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
+from quorumshift.servers.declared.members import strays
 
 JSON, HTML = "application/json", "text/html"
 STATE = {"status": "green", "term": 1, "ok": True, "ip": "127.0.0.1", "list": [{"a/b": 2}]}
@@ -31,6 +35,7 @@ ANSWERS = {
     "/moved": (302, HTML, ""),
     "/login": (200, HTML, "<html>Sign in</html>"),
     "/secret": (401, JSON, "{}"),
+    "/critical": (503, JSON, '{"queues": [{"name": "jobs"}]}'),
 }
 
 
@@ -38,6 +43,7 @@ class Node(BaseHTTPRequestHandler):
     def do_GET(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
         self.server.asked.append((self.command, self.path, body, self.headers["Authorization"]))
+        self.server.key = self.headers["X-Key"]
         status, kind, text = ANSWERS.get(self.path.partition("?")[0], self.server.otherwise)
         self.send_response(status)
         self.send_header("Content-Type", kind)
@@ -84,6 +90,12 @@ def client(node, credentials=NodeCredentials, **keys):
         ("/state#/term = 1", ""),
         ("/state#/list/0/a~1b = 2", ""),
         ("/state#/ip = {address}", ""),
+        ("/state#/status == green", ""),
+        ("/ready\n/state#/ok = true", ""),
+        ('/state unless list[?"a/b" > `2`]', ""),
+        ("/ready\n/busy", "answered 503"),
+        ("/state unless term > `0` && role", "with leader"),
+        ("/state unless misspelt", "finds nothing"),
         ("/empty", "GET /empty answered 204"),
         ("/busy#/status = green", "answered 503"),
         ("/state#/status = yellow", "#/status = green"),
@@ -162,6 +174,82 @@ def test_a_request_that_fails_is_named(node, path, error):
         client(node, ready="/ready", done=f"POST {path}").done([node.address])
 
 
+def test_a_no_of_spare_has_the_servers_own_reason(node):
+    nodes = client(node, ready="/ready", spare="/critical unless queues[].name")
+    assert '["jobs"]' in nodes.observe([node.address]).reports[node.address].needed
+
+
+@pytest.mark.parametrize(
+    ("healthy", "containers", "needed"),
+    [(("spare",), ("spare",), False), ((), ("spare",), True), ((), (), False)],
+)
+def test_spare_may_come_from_a_container_that_the_task_has(node, healthy, containers, needed):
+    task = Task("a", node.address, Colour.BLUE, True, healthy=healthy, containers=containers)
+    view = client(node, ready="/ready", spare_container="spare").observe_tasks([task])
+    assert bool(view.reports[node.address].needed) == needed
+
+
+@pytest.mark.parametrize(
+    ("answers", "locked", "outside"),
+    [
+        ({"a": 3, "b": 3, "c": 1}, "", "c"),
+        ({"a": ["a", "b"], "b": ["a", "b", "c"], "c": ["c"]}, "", "c"),
+        ({"a": "x", "b": "x", "c": "y"}, "", "c"),
+        ({"a": "x", "b": "y", "c": "y"}, "a", "bc"),
+        ({"a": "x", "b": "y"}, "", "ab"),
+        ({"a": "x"}, "", ""),
+    ],
+)
+def test_a_node_that_is_alone_or_elsewhere_is_named(answers, locked, outside):
+    assert "".join(sorted(strays(answers, locked))) == outside
+
+
+def test_a_token_may_have_a_header_of_its_own(node):
+    nodes = client(node, lambda: NodeCredentials(token="t"), ready="/ready", token_header="X-Key")
+    nodes.observe([node.address])
+    assert (node.key, node.asked[0][3]) == ("t", None)
+
+
+@pytest.mark.parametrize(("ours", "sent"), [("true", ["/empty?id=leader"]), ("false", [])])
+def test_done_is_left_out_unless_its_condition_holds(node, ours, sent):
+    keys = {"id": "/state#/role", "done": "POST /empty?id={id}"}
+    client(node, ready="/ready", done_if=f"/state#/ok = {ours}", **keys).done([node.address])
+    assert [path for method, path, *_ in node.asked if method == "POST"] == sent
+
+
+def test_a_leader_hands_over_and_is_not_drained_while_it_leads(node):
+    nodes = client(node, ready="/ready", leader="/state#/role = leader", handover="POST /empty")
+    assert nodes.observe([node.address]).reports[node.address].undrained == "still leads"
+    nodes.drain(node.address, [])
+    assert node.asked[-1][:2] == ("POST", "/empty")
+
+
+@pytest.mark.parametrize(
+    ("name", "trusted"),
+    [
+        *(("*.shop.test", True), ("db-*.shop.test", True), ("a.test,db-1.shop.test", True)),
+        *(("*.test", False), ("*.other.test", False), ("a.test,b.test", False)),
+    ],
+)
+def test_each_node_may_have_a_certificate_of_its_own(node, name, trusted):
+    authority, tls = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("db-1.shop.test").configure_cert(tls)
+    accept = node.get_request
+    node.get_request = lambda: (tls.wrap_socket((got := accept())[0], server_side=True), got[1])
+    node.handle_error = lambda *_: None
+    known = NodeCredentials(authority.cert_pem.bytes().decode())
+    access = Access(lambda: known, tls=True, name=name)
+    nodes = DeclaredNodes(Declaration(ready="/ready"), 0, access, KIND.full_capabilities)
+    assert bool(nodes.observe([node.address]).reports) == trusted == bool(node.asked)
+
+    async def connect():  # as the client of NATS does
+        _, writer = await asyncio.open_connection(*node.server_address, ssl=access.security.tls)
+        writer.transport.abort()
+
+    with contextlib.nullcontext() if trusted else pytest.raises(ssl.SSLCertVerificationError):
+        asyncio.run(connect())
+
+
 def check(node, tmp_path, capsys, table, *more):
     file = tmp_path / "api.toml"
     file.write_text(f'[raft]\ndialect = "declared"\n[raft.declared]\n{table}')
@@ -184,6 +272,10 @@ def check(node, tmp_path, capsys, table, *more):
         ('ready = "ready"', 1, 'api.toml:4: raft.declared.ready must be like "/ready"'),
         ('ready = "/state#/ok"', 1, "must say which value means yes"),
         ('ready = "/state = green"', 1, "must be statuses"),
+        ('ready = "/state#/status != red"', 1, "can only list the values"),
+        ('ready = "/state unless ["', 1, "no JMESPath"),
+        ('ready = "/ready"\nmembers = "/state#/term"', 4, "is alone"),
+        ('ready = "/ready"\nhandover = "POST /ready"', 1, "needs leader"),
         ('ready = "/{id}"', 1, "has only an {address}"),
         ('ready = "/ready"\ndrain = "POST /off"', 1, "needs done"),
         ('ready = "/ready"\ndone = "/on"', 1, "must be like 'POST /drain'"),

@@ -8,6 +8,7 @@ from quorumshift.adopt import presets
 from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.config.settings import Settings
+from quorumshift.servers.declared.upgrades import why_outdated
 from quorumshift_rehearsal.stock import NAMES
 from tests.cli.test_adoption import run
 from tests.engines.rolling.accounts import RollingAccount
@@ -46,10 +47,87 @@ def test_the_image_selects_the_preset(file):
     assert failed(account.doctor(file)) == {}
 
 
-def test_a_preset_needs_a_service_for_each_node(file):
-    words = ("init", "--from-service", "main/mq", "--server", "rabbitmq")
-    code, _, said = run(RollingAccount("mq"), file, *words)
-    assert (code, "one service for each node" in said, file.exists()) == (2, True, False)
+def one_service(count=3, image="acme/own:1", ports=(), least=66, most=100, **container):
+    account = RollingAccount("db")
+    mapped = [{"containerPort": port} for port in ports]
+    account.app_of("db").update(image=image, portMappings=mapped, environment=[])
+    account.app_of("db").update(container)
+    account.services["db"]["desiredCount"] = count
+    account.services["db"]["deploymentConfiguration"].update(
+        minimumHealthyPercent=least, maximumPercent=most
+    )
+    return account
+
+
+def variable(name):
+    return {"environment": [{"name": name, "value": "1"}]}
+
+
+@pytest.mark.parametrize(
+    ("signs", "server", "guessed"),
+    [
+        ({"image": "rabbitmq:4.1-management"}, "rabbitmq", False),
+        ({"ports": (9200, 9300), **variable("xpack.security.enabled")}, "elasticsearch", False),
+        ({"ports": (8080, 26257)}, "cockroachdb", False),
+        ({"command": ["sh", "-c", "sleep 1 && exec /bin/rqlited -node-id 1"]}, "rqlite", False),
+        (variable("ZEEBE_BROKER_CLUSTER_NODEID"), "zeebe", False),
+        ({"image": "acme/our-qdrant:1", "ports": (6333,)}, "qdrant", False),
+        ({"ports": (8108,)}, "typesense", True),
+        ({"image": "acme/kafka-reader:1", **variable("KAFKA_BOOTSTRAP_SERVERS")}, "", True),
+        ({"ports": (8080,), "command": ["serve", "--store", "etcd"]}, "", True),
+    ],
+)
+def test_a_server_is_known_by_its_signs_and_a_guess_fails_doctor(file, signs, server, guessed):
+    account = one_service(**signs)
+    assert account.init(file, "main/db")[0] == 0
+    raft = load(file).raft
+    assert (raft.dialect, raft.options.server, raft.guessed) == ("declared", server, guessed)
+    assert ("Raft/guess" in failed(account.doctor(file))) == guessed
+
+
+def test_an_unknown_server_is_asked_by_its_own_health_check(file):
+    account = one_service(ports=(7000, 7001), healthCheck={"command": ["CMD", "check"]})
+    account.init(file, "main/db")
+    drafted = load(file)
+    assert (drafted.raft.port, drafted.raft.peer_port) == (7000, 7001)
+    assert drafted.raft.options.ready_container == drafted.service.container
+
+
+@pytest.mark.parametrize(
+    ("count", "least", "most", "fits"),
+    [(2, 50, 100, True), (4, 100, 125, True), (30, 96, 100, True), (6, 100, 200, False)],
+)
+def test_one_service_may_have_any_size_and_one_task_more_at_most(file, count, least, most, fits):
+    account = one_service(count, "rqlite/rqlite:8.30.0", (4001,), least, most)
+    account.init(file, "main/db")
+    assert (load(file).service.desired_count, load(file).pooled) == (count, True)
+    assert ("deployment/percentages" not in failed(account.doctor(file))) == fits
+
+
+def test_more_than_thirty_nodes_are_refused_by_name(file):
+    code, said = one_service(31, "rqlite/rqlite:8.30.0").init(file, "main/db")
+    assert (code, "db: 31 nodes" in said, file.exists()) == (2, True, False)
+
+
+@pytest.mark.parametrize("volume", [True, False])
+def test_opensearch_moves_its_shards_away_if_no_volume_keeps_them(file, volume):
+    account = one_service(image="opensearchproject/opensearch:3.5.0", ports=(9200,))
+    if volume:
+        account.definitions["db"]["volumes"] = [{"name": "data", "efsVolumeConfiguration": {}}]
+        account.app_of("db")["mountPoints"] = [{"sourceVolume": "data", "containerPath": "/data"}]
+    account.init(file, "main/db")
+    table = load(file).raft.options
+    assert (table.empty_disk, "exclude._id" in table.drain) == (not volume, not volume)
+
+
+@pytest.mark.parametrize("name", presets.names())
+def test_no_preset_of_today_is_outdated(name, file):
+    file.write_text(presets.whole_file(name, "db"))
+    assert why_outdated(load(file).raft.options) == ""
+
+
+def test_a_preset_of_an_earlier_release_is():
+    assert why_outdated(load(ROOT / "tests/releases/0.3.0/declared.toml").raft.options)
 
 
 def test_a_node_needs_a_volume_unless_the_file_says_otherwise(file):

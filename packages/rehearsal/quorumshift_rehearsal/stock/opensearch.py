@@ -1,4 +1,7 @@
-"""OpenSearch without its security plugin. A key is a document."""
+"""OpenSearch without its security plugin. A key is a document.
+
+As with logs, the load begins a new index from time to time.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,7 @@ import logging
 import os
 import re
 import sys
+import time
 import tomllib
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -30,6 +34,7 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
 
 _PORT, _INDEX = 9200, "keys"
+_INDEX_SECONDS = 30
 _ANY_DISK = {"cluster.routing.allocation.disk.threshold_enabled": "false"}
 _JVM = (
     "-Xms256m -Xmx256m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -XX:-UseG1GC -XX:+UseSerialGC "
@@ -157,6 +162,8 @@ class _Documents(Store):
         logging.getLogger("opensearch").setLevel(logging.CRITICAL)
         self._addresses = addresses
         self._clients: dict[frozenset[str], Any] = {}
+        self._began = time.monotonic()
+        self._indexes: dict[str, str] = {}
 
     @property
     def _client(self) -> Any:
@@ -167,10 +174,12 @@ class _Documents(Store):
         return self._clients[hosts]
 
     async def put(self, key: str, value: str) -> None:
-        await self._client.index(index=_INDEX, id=key, body=json.dumps({"value": value}))
+        period = int((time.monotonic() - self._began) / _INDEX_SECONDS)
+        index = self._indexes[key] = f"{_INDEX}-{period}" if period % 2 else _INDEX
+        await self._client.index(index=index, id=key, body=json.dumps({"value": value}))
 
     async def get(self, key: str) -> str | None:
-        found = await self._client.get(index=_INDEX, id=key, params={"ignore": 404})
+        found = await self._client.get(index=self._indexes[key], id=key, params={"ignore": 404})
         return found["_source"]["value"] if found.get("found") else None
 
     async def close(self) -> None:
