@@ -166,7 +166,7 @@ class ServiceReader:
             family=str(found.get("family") or ""),
             network_mode=str(found.get("networkMode") or "bridge") if found else "",
             host_ports=host_ports(found),
-            has_volume=not found or keeps_data(found),
+            empty_disks=bool(found) and not keeps_data(found),
             cpu=_number(found.get("cpu")),
             memory=_number(found.get("memory")),
             task_role=str(found.get("taskRoleArn") or ""),
@@ -364,11 +364,11 @@ def _safeguards(has: Json) -> Safeguards:
     )
 
 
-def _target_check(group: Json) -> tuple[int, str]:
+def _target_check(group: Json) -> tuple[int, str] | None:
     codes = str((group.get("Matcher") or {}).get("HttpCode") or "")
     is_usable = group.get("HealthCheckProtocol") == "HTTP" and codes.startswith("200")
     path = str(group.get("HealthCheckPath") or "")
-    return (_number(group.get("HealthCheckPort")), path) if is_usable else (0, "")
+    return (_number(group.get("HealthCheckPort")), path) if is_usable else None
 
 
 def _named(listener: Json) -> Mapping[str, int]:

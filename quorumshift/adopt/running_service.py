@@ -130,7 +130,7 @@ class RunningService:
     ``unseen``: what could not be read, one sentence each.
     ``described``: as DescribeServices returns it.
     ``chosen``: the preset that the operator has named.
-    ``has_volume``: a volume of its revision outlives a task.
+    ``empty_disks``: no volume of its revision outlives a task.
     ``target_check``: port and path of a rolling service's health check by plain HTTP.
     """
 
@@ -187,8 +187,8 @@ class RunningService:
     unseen: tuple[str, ...] = ()
     described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
     chosen: str = ""
-    has_volume: bool = True
-    target_check: tuple[int, str] = (0, "")
+    empty_disks: bool = False
+    target_check: tuple[int, str] | None = None
 
     @property
     def services(self) -> tuple[RunningService, ...]:
@@ -319,19 +319,14 @@ class RunningService:
     @property
     def is_guessed(self) -> bool:
         """Whether the operator must confirm ``[raft]``."""
-        return not (self.chosen or self.recognised.is_sure)
-
-    @property
-    def keeps_data(self) -> bool:
-        """Whether a volume of every service outlives its tasks."""
-        return all(one.has_volume for one in self.services)
+        return self.rolls and not (self.chosen or self.recognised.is_sure)
 
     @property
     def own_check(self) -> tuple[int, str]:
         """For an unknown server: the port and the line of ``[raft.declared]`` that ask the health
         check which it has already. The line is empty if there is none."""
         ports = (self.container.port,) if self.container else self.app.ports if self.app else ()
-        port, path = self.target_check
+        port, path = self.target_check or (0, "")
         port = port or next(iter(ports), 0)
         if path:
             return port, f"ready = {json.dumps(path)}"
@@ -342,7 +337,8 @@ class RunningService:
     def declaration(self) -> str:
         """The tables of its preset."""
         if self.preset != presets.OTHER:
-            return presets.text(self.preset, self.name, empty_disks=not self.keeps_data)
+            empty = any(one.empty_disks for one in self.services)
+            return presets.text(self.preset, self.name, empty_disks=empty)
         port, ready = self.own_check
         others = (one for one in (self.app.ports if self.app else ()) if one != port)
         return presets.for_unknown(self.name, port, next(others, port), ready)

@@ -252,7 +252,7 @@ def test_which_rule_holds_the_first_node(text, gate, keys, holds):
         ({}, None),
         ({"n0": says(needed="has the only copy")}, Rule.QUORUM_NEEDS_IT),
         ({"n1": DOWN}, None),
-        ({"n1": says(complaint="starts", needed="has the only copy")}, Rule.QUORUM_NEEDS_IT),
+        ({"n1": says(complaint="starts", needed="has the only copy")}, None),
         ({"n1": DOWN, "n2": DOWN}, Rule.QUORUM_NEEDS_IT),
         ({"n1": DOWN, "n2": DOWN, "service": {"unproven": "n1 n2"}}, None),
         ({"n1": DOWN, "n2": DOWN, "service": {"unproven": "n1"}}, Rule.QUORUM_NEEDS_IT),

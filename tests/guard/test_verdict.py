@@ -217,7 +217,8 @@ def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
 )
 def test_twins_and_what_else_cannot_be_guarded(since, known, limits, error):
     last = poll({"unsupported_since": since})
-    assert fault(last, MIXED, known, limits, desired=2, **UNSUPPORTED).partition(":")[0] == error
+    twins = "good0 new1 > new1"
+    assert fault(last, twins, known, limits, desired=1, **UNSUPPORTED).partition(":")[0] == error
 
 
 def test_an_unsupported_cluster_without_twins_says_why():

@@ -104,9 +104,9 @@ def test_tasks_have_the_colour_of_their_task_set_and_their_locks() -> None:
     ours, api = service([first, task(2, "ecs-svc/1"), task(4, "ecs-svc/2")])
     roster = ours.roster("d-1")
     assert roster.tasks == (
-        Task(f"{ARN}1", "10.0.0.1", Colour.BLUE, True, UNTIL.timestamp()),
-        Task(f"{ARN}2", "10.0.0.2", Colour.BLUE, True),
-        Task(f"{ARN}4", "10.0.0.4", Colour.GREEN, True),
+        Task(f"{ARN}1", "10.0.0.1", Colour.BLUE, True, UNTIL.timestamp(), containers=("app",)),
+        Task(f"{ARN}2", "10.0.0.2", Colour.BLUE, True, containers=("app",)),
+        Task(f"{ARN}4", "10.0.0.4", Colour.GREEN, True, containers=("app",)),
     )
     assert (roster.desired, roster.steady) == (3, False)
     assert len(api.asked("list_tasks")) == 3
