@@ -109,6 +109,7 @@ def with_services(
     others = {*service.settings.services} - {owners.get(str(row.task)) for row in voters}
     homes = {} if service.settings.manages_members else services_of_absent(absent, others)
     names |= homes
+    homes = {at: one for at, one in homes.items() if one not in owners.values()}
     named = (
         replace(row, stable_name=names[row.address], service=homes.get(row.address, ""))
         for row in rows

@@ -213,10 +213,8 @@ def test_an_unknown_server_is_not_taken_for_etcd(file, names, image, port):
     account = RollingAccount(*names)
     for name in names:
         account.app_of(name).update(image=image, portMappings=[{"containerPort": port}])
-    code, said = account.init(file, f"main/{','.join(names)}")
-    dialect = "declared" if names == NODES else "http"  # a preset needs a service for each node
-    assert (code, load(file).raft.dialect) == (0, dialect)
-    assert ("docs/your-own-raft.md" in said) == (dialect == "http")
+    code, _ = account.init(file, f"main/{','.join(names)}")
+    assert (code, load(file).raft.dialect) == (0, "declared")
     assert "etcd" not in str(account.doctor(file))
 
 

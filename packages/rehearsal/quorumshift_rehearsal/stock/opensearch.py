@@ -97,6 +97,11 @@ class OpenSearch(StockServer):
         program = self.program_of(self.name, version).resolve()
         own = [one / "lib/jvm" for one in program.parents if (one / "conda-meta").is_dir()]
         hosts = f"-Djdk.net.hosts.file={world.directory / cloud_map.FILE}"
+        if next((program.parents[1] / "lib").glob("opensearch-2.*.jar"), None):
+            policy = world.directory / "hosts.policy"  # for its security manager
+            file = f'java.io.FilePermission "{world.directory / cloud_map.FILE}", "read"'
+            policy.write_text(f"grant {{ permission {file}; }};", encoding="utf-8")
+            hosts += f" -Djava.security.policy={policy}"
         variables = {"PATH": os.defpath, "OPENSEARCH_JAVA_OPTS": f"{_JVM} {hosts}"}
         if java := next(iter(own), os.environ.get("JAVA_HOME")):
             variables["OPENSEARCH_JAVA_HOME"] = str(java)
