@@ -138,6 +138,14 @@ def test_without_the_right_to_ask_it_believes_its_file(account, prod, other):
     assert service(config=other).configuration == load(other)
 
 
+def test_uninstall_goes_on_with_the_policy_of_an_earlier_release(account, prod):
+    account.draft(prod)
+    account.guard(prod)
+    answers = account._answers()
+    account._answers = lambda: {k: one for k, one in answers.items() if k != "get_template"}
+    assert "It is not known whose the stack" in run(account, prod, "uninstall", "--dry-run")[2]
+
+
 def test_a_guard_is_named_without_a_file(account, prod):
     account.draft(prod, key=APPROVES)
     with pytest.raises(InvalidRequest, match="there is no guard 'db' in us-east-1"):

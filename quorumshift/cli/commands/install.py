@@ -16,6 +16,7 @@ from quorumshift.cli.installation import run_module
 from quorumshift.cli.service import Service, add_options, explained, put, somebody, tell
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.text import and_list
+from quorumshift.names import Names
 from quorumshift.report.wrapping import folded, width
 
 if TYPE_CHECKING:
@@ -338,6 +339,7 @@ def _show_locks(job: _Installer, ending: StackEnding, changes: Sequence[Resource
 
 
 def _uninstall(job: _Installer) -> int:
+    from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.cli.commands.overrule import overruler
     from quorumshift.install.changes import StackEnding
 
@@ -345,7 +347,11 @@ def _uninstall(job: _Installer) -> int:
         if not job.options.dry_run:
             job.bucket.keep_only(None)
         return job.end(StackEnding.UNCHANGED, (), f"There is no stack {job.guard} here.")
-    job.own_guard(guard)
+    try:
+        with readable_errors(Names(job.name)):
+            job.own_guard(guard)
+    except ObservationFailed as error:  # the policy of an earlier release does not allow the call
+        tell(f"It is not known whose the stack {guard.name} is: {error}")
     changes = job.stacks.resources(guard)
     # Also after the question, which may have taken long.
     if not (why := job.service.views.why_needed()) and (ending := job.declined(changes)):
