@@ -17,7 +17,7 @@ from quorumshift.usecases.own_checks import OwnChecks
 from tests.crash import machines
 from tests.crash.campaign import again, run, tally_of_seeds
 from tests.crash.faults import read
-from tests.crash.rolling.judges import BEYOND_TOLERANCE, UNSEEN
+from tests.crash.rolling.judges import UNSEEN
 from tests.crash.rolling.scheduler import BAD, JOINING, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.world import BEGAN
@@ -27,7 +27,6 @@ PARTS, SEEDS = 9, 41
 """Each part has one seed for every engine."""
 EXCUSED = {
     104: UNSEEN,  # all events are lost, so it crashes for ten minutes
-    227: BEYOND_TOLERANCE,  # the new version crashes, and a task is lost two seconds later
 }
 """The seeds that lose the quorum where no guard could have kept it, and why."""
 
