@@ -26,8 +26,8 @@ from awsstage.core.quick import import_moto
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.stage import Stage
 from awsstage.testing.isolation import NO_ACCOUNT
+from quorumshift_rehearsal.playground import are_healthy
 from quorumshift_rehearsal.programs.images import push_stock_etcd
-from quorumshift_rehearsal.rolling.playground import are_healthy
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.waiting import wait_for

@@ -138,7 +138,7 @@ def _playground(options: argparse.Namespace) -> int:
         return say("rehearse", "--playground takes no other option but --debug", ExitCode.USAGE)
 
     def play() -> int:
-        from quorumshift_rehearsal.rolling import playground
+        from quorumshift_rehearsal import playground
 
         playground.play(lambda text: print(page(text), file=sys.stderr, flush=True), put_out)
         return ExitCode.OK
