@@ -260,5 +260,5 @@ def test_the_key_of_a_secret_must_let_the_accounts_roles_decrypt(team):
         assert "does not let the account's roles" in team.doctor()[f"key of {name}"]["seen"]
         kms.put_key_policy(KeyId=key, PolicyName="default", Policy=policy("123456789012"))
         assert team.doctor()[f"key of {name}"]["state"] == "ok"
-        kms.disable_key(KeyId=key)
+        kms.disable_key(KeyId=key.rpartition("/")[2])  # moto takes no ARN here
         assert team.doctor()[f"key of {name}"]["state"] == "ng"
