@@ -145,6 +145,7 @@ class GuardMessages(Messages):
         text = f"{title.capitalize()} ({error}): {text}" if error else text
         if isinstance(sender, GuardSender):
             sender = sender.seeing(*_last_verdict(state.data))
+            sender = replace(sender, names=sender.names or _polled_names(state.data))
         if failed := section == guard.ROLLED_BACK and _failed_nodes(state.data):
             title = f"{title}: {and_list(failed)} failed"
         if state.observation.checks is not None:
@@ -161,6 +162,12 @@ def _last_verdict(data: Mapping[str, Any]) -> tuple[Mapping[str, Any], str]:
     poll = table(table(data, "rollback"), "poll") or table(data, "observation")
     verdict = table(poll, "verdict") or table(data, "verification")
     return table(verdict, "evidence"), str(poll.get("health") or "")
+
+
+def _polled_names(data: Mapping[str, Any]) -> dict[str, str]:
+    """Address → name, as the last poll has them. A rollback gives the nodes other addresses."""
+    labels = {} if table(data, "rollback") else table(table(data, "observation"), "labels")
+    return {at: str(table(labels, at).get("name") or at) for at in labels}
 
 
 def _failed_nodes(data: Mapping[str, Any]) -> list[str]:

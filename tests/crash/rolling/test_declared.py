@@ -132,7 +132,9 @@ def test_beside_it_an_old_node_is_released_only_when_its_successor_is_ready():
     old = {task.address for task in played.service.tasks}
     assert played.run().wrong == ()
     assert old & {address for _, address, _ in played.service.ended} == set()
-    assert any("is alone" in " ".join(text.split()) for _, _, text in played.aws.messages)
+    said = next(" ".join(text.split()) for _, _, text in played.aws.messages if "alone" in text)
+    alone = re.search(r"(\S+) is alone", said)[1]
+    assert re.search(rf"addresses: {alone} at 10\.1\.0\.\d", said), said
 
 
 @pytest.mark.parametrize("bad", ["bad:crashes@0", "bad:hangs@0+20", "bad:alarm@0"])
