@@ -114,6 +114,13 @@ class AutopilotBench:
 
             until(self, "ACLs", bootstrapped)
         self.wait_whole(self.voters)
+        if self.name == "nomad":
+            until(self, "the keyring", self._has_key)
+
+    def _has_key(self):
+        """Nomad's first leader makes it in the background, and refuses variables until then."""
+        keys = self.call(self.voters[0], "GET", "operator/keyring/keys")
+        return keys and keys.body
 
     def wait_whole(self, addresses):
         """Wait until exactly these vote, and all know it."""
