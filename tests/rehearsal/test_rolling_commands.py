@@ -136,7 +136,7 @@ def the_action_deploys(stage: Stage) -> None:
         assert step.wait(SECONDS) == 0, runner.told
     assert runner.outputs["ending"] == "deployed"
     assert "The cluster can spare it" in runner.told or "It is no member" in runner.told
-    assert len(re.findall(r"\| (?:sample-\d|[0-9a-f]{4,}) \| pass \|", runner.summary)) == 3
+    assert len(re.findall(r"\| (?:sample-\d/)?[0-9a-f]{6,} \| pass \|", runner.summary)) == 3
 
 
 def protected(stage: Stage) -> dict[str, bool]:
