@@ -5,31 +5,15 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.adapters.aws.client import chunks, every
 from quorumshift.adapters.aws.guards import WORKERS, InstalledGuard
 from quorumshift.adopt.recognition import container_of, recognise
+from quorumshift.domain.overview import Unguarded
 
 Json = Mapping[str, Any]
 _FEWEST_NODES = 3
-
-
-@dataclass(frozen=True, slots=True)
-class Unguarded:
-    """Services that look like one cluster.
-
-    ``cluster``: the ECS cluster.
-    ``services``: one with all nodes, or one for each.
-    ``server``: the server kind or the preset that their containers suggest.
-    ``nodes``: how many tasks they want.
-    """
-
-    cluster: str
-    services: tuple[str, ...]
-    server: str
-    nodes: int
 
 
 def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded]:

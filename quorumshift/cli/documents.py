@@ -23,14 +23,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Annotated, Any, TypedDict
 
-from quorumshift.adopt.unguarded import Unguarded
-from quorumshift.cli.listing import GuardRow
 from quorumshift.doctor.checks import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
 from quorumshift.domain.data import aliases, key_of, to_json
 from quorumshift.domain.deployment.progress import Deployment, HookResult, Traffic
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.messages.execution import ExecutionResult
+from quorumshift.domain.overview import GuardRow, Unguarded
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.request.preview import Preview

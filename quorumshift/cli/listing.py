@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, cast
 
 from quorumshift.adapters.aws.account import readable_errors
@@ -15,6 +15,7 @@ from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.overview import GuardRow
 from quorumshift.guard.decisions.outage import says_leaderless
 from quorumshift.guard.decisions.record import BACK
 from quorumshift.names import Names
@@ -25,32 +26,6 @@ if TYPE_CHECKING:
     from quorumshift.guard.records import RollingDeployments
 
 _WORKERS = 25
-
-
-@dataclass(frozen=True, slots=True)
-class GuardRow:
-    """One guard.
-
-    ``guard``: its name, for ``--guard``.
-    ``cluster``: the ECS cluster.
-    ``services``: the ECS services that run its nodes.
-    ``release``: the version of quorumshift that is installed.
-    ``quorum``: whether the cluster has one; ``None``: that is not known.
-    ``healthy``: how many voters are healthy, or how many declared nodes are ready.
-    ``nodes``: how many there should be.
-    ``phase``: ``idle``, ``deploying``, ``rolling back``, ``held`` or ``unlocked``; empty: unknown.
-    ``trouble``: why something is not known.
-    """
-
-    guard: str
-    cluster: str
-    services: tuple[str, ...]
-    release: str
-    quorum: bool | None = None
-    healthy: int = 0
-    nodes: int = 0
-    phase: str = ""
-    trouble: str = ""
 
 
 class _Reader(Wiring):

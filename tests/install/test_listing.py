@@ -9,8 +9,9 @@ import pytest
 from greenlet import getcurrent
 
 from quorumshift.adapters.aws.guards import InstalledGuard
-from quorumshift.adopt.unguarded import Unguarded, find_unguarded
+from quorumshift.adopt.unguarded import find_unguarded
 from quorumshift.cli.listing import rows_of
+from quorumshift.domain.overview import Unguarded
 from tests.adapters.aws.api import Api
 from tests.crash.faults import Fault
 from tests.crash.recording import Invocation

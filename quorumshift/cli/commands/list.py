@@ -13,8 +13,7 @@ from quorumshift.cli.service import add_account, add_output, put
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
-    from quorumshift.adopt.unguarded import Unguarded
-    from quorumshift.cli.listing import GuardRow
+    from quorumshift.domain.overview import GuardRow, Unguarded
 
 _READ_SECONDS = 20
 

@@ -1,0 +1,47 @@
+"""What ``quorumshift list`` finds in a region."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class GuardRow:
+    """One guard.
+
+    ``guard``: its name, for ``--guard``.
+    ``cluster``: the ECS cluster.
+    ``services``: the ECS services that run its nodes.
+    ``release``: the version of quorumshift that is installed.
+    ``quorum``: whether the cluster has one; ``None``: that is not known.
+    ``healthy``: how many voters are healthy, or how many declared nodes are ready.
+    ``nodes``: how many there should be.
+    ``phase``: ``idle``, ``deploying``, ``rolling back``, ``held`` or ``unlocked``; empty: unknown.
+    ``trouble``: why something is not known.
+    """
+
+    guard: str
+    cluster: str
+    services: tuple[str, ...]
+    release: str
+    quorum: bool | None = None
+    healthy: int = 0
+    nodes: int = 0
+    phase: str = ""
+    trouble: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Unguarded:
+    """Services that look like one cluster.
+
+    ``cluster``: the ECS cluster.
+    ``services``: one with all nodes, or one for each.
+    ``server``: the server kind or the preset that their containers suggest.
+    ``nodes``: how many tasks they want.
+    """
+
+    cluster: str
+    services: tuple[str, ...]
+    server: str
+    nodes: int
