@@ -132,9 +132,16 @@ def test_beside_it_an_old_node_is_released_only_when_its_successor_is_ready():
     old = {task.address for task in played.service.tasks}
     assert played.run().wrong == ()
     assert old & {address for _, address, _ in played.service.ended} == set()
-    said = next(" ".join(text.split()) for _, _, text in played.aws.messages if "alone" in text)
-    alone = re.search(r"(\S+) is alone", said)[1]
-    assert re.search(rf"addresses: {alone} at 10\.1\.0\.\d", said), said
+    assert any("is alone" in " ".join(text.split()) for _, _, text in played.aws.messages)
+
+
+def test_the_message_of_a_rollback_has_the_address_of_the_node_that_is_alone():
+    played = world.RollingWorld(
+        read("bad:joins@0", world.KINDS), engine="rolling:static,declared,outside,lone"
+    )
+    assert played.run().wrong == ()
+    text = next(text for _, subject, text in played.aws.messages if "rolling back" in subject)
+    assert re.search(r"(node-\d) is alone.* addresses: \1 at 10\.1\.", " ".join(text.split()))
 
 
 @pytest.mark.parametrize("bad", ["bad:crashes@0", "bad:hangs@0+20", "bad:alarm@0"])
