@@ -39,6 +39,7 @@ _LIMITS = {
     "maximum account active connections": "the system account's max_connections",
     "maximum payload": "max_payload",
     "maximum control line": "max_control_line",
+    "too many tokens": "max_subscription_tokens",
 }
 """Words of an error → the server's option that causes it."""
 
@@ -199,6 +200,9 @@ class NatsClient:
 
     def _why(self, address: str, error: Exception, *, greeted: bool, signed_in: bool) -> NoStatus:
         text = str(error).removeprefix("nats: ")[:LONGEST_TEXT]
+        # The server words one of its limits as a denial.
+        if option := next((name for words, name in _LIMITS.items() if words in text.lower()), ""):
+            return NoStatus(f"{address}: {text} (raise {option})")
         if _is_denial(error):
             return NoStatus(f"{address}: {text}", denied=(address, text))
         if isinstance(error, errors.NoRespondersError):
@@ -216,8 +220,6 @@ class NatsClient:
             elif not self.access.speaks_tls:
                 hint = " (a server with handshake_first answers only to TLS)"
             return NoStatus(f"{address}: no answer in {self.timeout:g} s{hint}")
-        if option := next((name for words, name in _LIMITS.items() if words in text.lower()), ""):
-            return NoStatus(f"{address}: {text} (raise {option})")
         if isinstance(error, ConnectionError) and greeted and not signed_in:
             return NoStatus(f"{address}: it greets and hangs up, as it does at max_connections")
         if isinstance(error, OSError | errors.Error):

@@ -39,6 +39,11 @@ _STS_IS_DOWN = re.compile(r"upstream request: (?!received error code 403)")
 _LISTENER_OPTIONS = {
     "x-forwarded-for": "x_forwarded_for_reject_not_present",
     "request body too large": "max_request_size",
+    "exceeds allowed element count": "max_json_array_element_count",
+    "exceeds allowed nesting depth": "max_json_depth",
+    "string value exceeds allowed length": "max_json_string_value_length",
+    "exceeds allowed token count": "max_json_token",
+    "exceeds maximum allowed header size": "max_token_header_size",
 }
 """Words of an error → the option with which a listener refuses every such request."""
 _QUOTA = "raise that quota, or add the paths that we call to rate_limit_exempt_paths"

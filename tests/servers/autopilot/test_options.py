@@ -33,6 +33,29 @@ def test_consul_refuses_by_an_option(tmp_path, option, value):
     assert "token" not in refusal
 
 
+@pytest.mark.parametrize(
+    ("name", "more"),
+    [
+        (
+            "consul",
+            {
+                "datacenter": "eu",
+                "translate_wan_addrs": True,
+                "advertise_addr_wan": "127.0.0.9",
+                "discovery_max_stale": "1h",
+                "ports": {"dns": -1, "serf_wan": -1, "server": 8310},
+            },
+        ),
+        ("nomad", {"region": "eu", "ports": {"rpc": 4657}}),
+    ],
+)
+def test_options_of_place_and_port_hide_no_member(start, name, more):
+    bench = start(name, more=more)
+    view = bench.control.observe(bench.voters)
+    assert {one.address for one in view.members} == set(bench.voters)
+    assert (view.unknown, view.unsupported) == ((), ())
+
+
 def test_a_blocked_snapshot_stops_nothing_else(start):
     bench = start("consul", size=1, more={"http_config": {"block_endpoints": ["/v1/snapshot"]}})
     assert bench.control.observe(bench.voters).unsupported == ()

@@ -63,6 +63,7 @@ def said(bench, raft, words):
         ({"tls": {"verify_and_map": True}}, "verify_and_map"),
         ({"max_control_line": 100}, "max_control_line"),
         ({"max_payload": 16}, "max_payload"),
+        ({"max_subscription_tokens": 2}, "max_subscription_tokens"),
     ],
 )
 def test_an_option_that_shuts_us_out_is_named(start, options, name):

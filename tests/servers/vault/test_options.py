@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 
 import pytest
 
@@ -57,8 +58,16 @@ def test_what_a_listener_or_a_quota_refuses_is_named(bench):
 
     restarted("redact_version = true")
     until(bench, "redact_version", lambda: refuses("remove redact_version"))
-    restarted("max_request_size = 10")
-    until(bench, "max_request_size", lambda: refuses("option max_request_size"))
+    for limit in (
+        "max_request_size",
+        "max_json_array_element_count",
+        "max_json_depth",
+        "max_json_string_value_length",
+        "max_json_token",
+        "max_token_header_size",
+    ):
+        restarted(f"{limit} = 1")
+        until(bench, limit, functools.partial(refuses, f"option {limit}"))
     restarted(
         f'x_forwarded_for_authorized_addrs = "{at}"\nx_forwarded_for_reject_not_present = true'
     )
