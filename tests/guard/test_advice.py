@@ -8,19 +8,39 @@ from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.advice import next_step, takes_a_fix, with_advice
-from quorumshift.guard.decisions.gaps import gaps_of
+from quorumshift.guard.decisions.advice import (
+    is_down,
+    next_step,
+    on_hold,
+    outage_of,
+    takes_a_fix,
+    with_advice,
+)
+from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
 from quorumshift.guard.decisions.identity import Identity, outsiders, sparing
 from quorumshift.guard.decisions.record import Status
 from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.watch import Watch
 from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
-from tests.guard.test_decision import BEGUN, MANAGED, OLD, ONE, STATIC, three, turned
+from tests.guard.situations import each, record, version
+from tests.guard.test_decision import (
+    BACK,
+    BEGUN,
+    MANAGED,
+    OLD,
+    ONE,
+    RESTORING,
+    STATIC,
+    three,
+    turned,
+)
 from tests.guard.test_outage import ALONE, DECLARED, SAID, STALLED, TWO
 
 LOCAL = {"cluster": {"membership": Membership.LOCAL}}
 UNLOCK = {"unlock": Unlock(0, 2000, {})}
 HELD = {"status": Status.HELD, "held_at": ("new1",) * 3, "bad": ("new1",)}
+WAITS = "good0 > new1 | good0 > new1 | good0 > new1 | new1"
+FIVE = record("new1 " * 5, "good0 " * 5)
 STARTS = {**DOWN, **UNLOCKED}
 LATE = Watch("r-1", 2000, failure="it hangs")
 
@@ -61,6 +81,19 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (ONE, three(), {**SAID, "n2": STARTS}, "wait for the new task of s2"),
         (ONE, three(), {"n0": DOWN, "n1": DOWN, "n2": STARTS}, "`quorumshift unlock s0 s1`"),
         (BEGUN, three(), {**SAID, "n2": STARTS}, "`quorumshift unlock s1 s2`"),
+        (f"{WAITS} | > new1", FIVE, {**SAID, "n3": STARTS}, "`quorumshift unlock s1 s2`"),
+        (BACK, turned(), {"n0": DOWN, **TWO}, "`quorumshift unlock s2`"),
+        (BACK, turned(), SAID, "`quorumshift unlock s2`"),
+        ("good0 | good0 | good0 > new1", three("- - new1"), STALLED, "`quorumshift unlock s2`"),
+        (ONE, three(), {**SAID, "n2": ALONE | UNLOCKED, "n0": DOWN}, "`quorumshift unlock s0 s1`"),
+        (ONE, three(bad=("new1",), foreign=True, ungated=True), {"n2": DOWN}, ""),
+        (OLD, three("good0 good0 good0", **RESTORING), {"n1": DOWN}, "`quorumshift replace s1`"),
+        (
+            "new1 | new1 | new1",
+            three(status=Status.SUCCEEDED),
+            {"state": {"watch": LATE}},
+            "`quorumshift rollback`",
+        ),
         (OLD, None, {"state": {"watch": LATE}, "n1": DOWN}, "`quorumshift rollback`"),
         (OLD, None, {"state": {"watch": replace(LATE, irreversible=True)}}, "a fixed version"),
         (ONE, three(), {"state": {"watch": LATE}}, ""),
@@ -132,8 +165,15 @@ def test_a_cluster_without_tasks_is_told_of_the_key(desired):
 
 
 def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
-    def outside(text=OLD, known=(), *, managed=True, address="far", **fields):
-        seen = observation(text, desired=1)
+    def outside(text=OLD, known=(), *, managed=True, address="far", on_ec2=False, **fields):
+        membership = fields.pop("membership", Membership.CONFIRMED)
+        seen = observation(text, desired=1, cluster={"membership": membership})
+        if on_ec2:
+            lose = [
+                replace(s, tasks=tuple(replace(t, address="") for t in s.tasks))
+                for s in seen.services
+            ]
+            seen = replace(seen, services=tuple(lose))
         cluster = seen.facts.observation
         other = replace(cluster.nodes[0], **DEAD | {"address": address, "raft_id": "9"} | fields)
         cluster = replace(cluster, nodes=(*cluster.nodes, other))
@@ -141,6 +181,9 @@ def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
 
     answers = observation(OLD).facts.observation.nodes[0].report
     assert outside() == outside(managed=False) == outside(known=("9",), report=answers) == ("far",)
+    assert outside("good0 | good0 | good0 good0:failed", on_ec2=True) == ()
+    for membership in (Membership.LOCAL, Membership.DECLARED):
+        assert outside(membership=membership) == ()
     assert outside(known=("9",)) == outside(stopping=True) == outside("good0 good0 good0") == ()
     assert outside("good0 | good0 | good0 good0:failed", address="n3") == ()
     assert (
@@ -163,3 +206,60 @@ def test_a_lasting_trouble_is_repeated_at_growing_intervals():
     assert reminders.lasting(told, [], 70 * 3600 - 1) == told
     assert reminders.lasting(told, [], 70 * 3600) == ()
     assert reminders.interval(0) == 3600
+
+
+def gaps(find, text, known=None, seen=None, **keys):
+    found = replace(observation(text, known, **{"desired": 1} | keys), **seen or {})
+    return {gap.code: gap for gap in find(found)}
+
+
+def test_the_codes_of_gaps_are_stored_so_they_never_change():
+    fields, odd = {"missing": ("s3",), "outsiders": ("far",)}, {"unsupported": ("It is odd.",)}
+    found = gaps(lambda seen: gaps_of(seen, STATIC), OLD, seen=fields, cluster=odd)
+    assert {"service-missing", "unsupported", "unguarded-voters"} <= found.keys()
+
+
+def test_a_hold_is_a_gap_and_so_are_its_locks_anew_in_each_hour():
+    assert not gaps(gaps_of_hold, ONE, three())
+    assert [*gaps(gaps_of_hold, ONE, three(**HELD))] == ["held-r-1"]
+    short = {"at": 7200.0, "n0": {"locked_until": 7300.0}}
+    assert [*gaps(gaps_of_hold, ONE, three(**HELD), **short)] == ["held-r-1", "locks-run-out-2"]
+
+
+def test_only_too_few_tasks_are_excused_by_the_key():
+    seen = observation("good0 good0 good0", desired=0, n1=DEAD, n2=DEAD, **LOCAL)
+    assert {g.code for g in gaps_of(seen, MANAGED) if "may_scale" in g.fix} <= {"too-few-tasks"}
+
+
+def test_an_outage_is_only_that_of_static_nodes_whose_services_are_there():
+    seen = observation(OLD, desired=1, **TWO)
+    assert outage_of(seen, STATIC)
+    assert outage_of(seen, MANAGED) is outage_of(replace(seen, missing=("s3",)), STATIC) is None
+
+
+def test_a_managed_cluster_is_down_without_a_quorum_and_not_without_tasks():
+    assert is_down(observation("good0 good0 good0", n1=DEAD, n2=DEAD, **LOCAL), MANAGED)
+    assert not is_down(observation("> good0"), MANAGED)
+
+
+def test_a_hold_is_over_once_its_version_is_the_good_one():
+    seen = observation("new1 | new1 | new1", three(**HELD), desired=1)
+    good = replace(seen.state, good=each(version, "new1 new1 new1"))
+    assert (on_hold(seen), on_hold(replace(seen, state=good))) == (seen.record, None)
+
+
+def test_nothing_hangs_in_a_cluster_that_we_do_not_understand():
+    assert advice(OLD, n1=DOWN, cluster={"unsupported": ("It is odd.",)}) == ""
+
+
+def test_of_five_voters_two_may_be_replaced():
+    assert "`quorumshift replace s1`" in advice(" | ".join(["good0"] * 5), **TWO)
+
+
+def test_a_node_is_named_by_its_service_only_if_that_is_its_own():
+    def name(text, **keys):
+        return advice(text, **{"desired": None} | keys).rpartition("replace ")[2]
+
+    assert name("good0 | good0 good0", n0=DOWN, leader="n1") == "s0`"
+    assert name("good0 | good0 good0", n2=DOWN) == "1`"
+    assert name("good0 good0 good0", desired=1, n2=DOWN, limits=MANAGED) == "2`"

@@ -19,7 +19,7 @@ from quorumshift.guard.decisions.record import Status
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.versions import MINOR, OneWay
-from tests.guard.observations import DOWN, LATER, LEARNS, OUTSIDE, UNLOCKED, observation, says
+from tests.guard.observations import DEAD, DOWN, LATER, LEARNS, OUTSIDE, UNLOCKED, observation, says
 from tests.guard.situations import each, record, target, version
 
 BEGUN = "good0 > new1 | good0 > new1 | good0 > new1"
@@ -677,3 +677,29 @@ def test_a_rollback_ends_a_task_from_before_that_does_not_join(changed, ends):
     text, poll = "new1 new1 new1 good0 > good0", {"steps": (last,)}
     step = decided(text, known, MANAGED, memory=memory, poll=poll, **keys).move.step
     assert (step is not None and (step.kind, step.address) == (StepKind.END, "n3")) is ends
+
+
+def test_a_voter_is_not_given_up_for_one_missed_reply():
+    def after(text, limits=STATIC, **keys):
+        """In the poll before, every task answered."""
+        before = observation(text.replace(":failed", "")).facts.observation
+        return decided(text, None, limits, poll={"cluster": before}, **keys)
+
+    move = after(ONE, n1=DOWN).move
+    assert (move.reason, move.step, len(move.due)) == ("n1 has missed one reply.", None, 2)
+    assert step(after(ONE)) == "release n1"
+    assert step(after(SWAP, MANAGED, n3=OUTSIDE)) == "admit n3"
+    dead = "good0 good0 good0:failed new1 > new1"
+    assert step(after(dead, MANAGED, n2=DEAD, n3=OUTSIDE)) == "remove n2"
+    unlock = Unlock(0, 2000, {"s1": ()})
+    seen = {
+        "state": replace(State.of(three()), unlock=unlock),
+        "tasks": unlock.marking(observation(ONE, desired=1).tasks),
+    }
+    assert step(after(ONE, seen=seen, n1=DOWN)) == "release n1"
+
+
+def test_a_deployment_goes_on_if_a_stacks_update_takes_one_of_its_services_from_the_guard():
+    four = record("new1 " * 4, "good0 " * 4)
+    assert step(decided(ONE, four)) == "release n1"
+    assert decided(ALL, four).poll.phase is Phase.DEPLOYED

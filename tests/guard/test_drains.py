@@ -5,14 +5,16 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.rules import Due, DueNode
-from quorumshift.guard.decisions.drains import done_step, with_requests
+from quorumshift.domain.rules import Due, DueNode, Rule
+from quorumshift.guard.decisions.drains import REQUESTS, done_step, is_for_scale_in, with_requests
 from quorumshift.guard.decisions.memory import DoneStep
 from quorumshift.guard.decisions.nodes import Move
-from tests.guard.observations import DOWN, observation
+from tests.guard.observations import DOWN, observation, says
 
 DUE = (DueNode("n1", Due.OUTDATED, None),)
 THREE = "good0 > new1 | good0 > new1 | good0 > new1"
+UNDRAINED = says(undrained="has shards")
+RELEASE = Step(StepKind.RELEASE, "n1", None, None, "")
 
 
 def sent(move, before, requests="drain done", unproven=(), **keys):
@@ -61,3 +63,51 @@ def test_a_node_that_is_not_ready_or_has_a_bad_version_gets_none():
 def test_done_goes_to_a_node_that_answers():
     assert done_step(observation(THREE, n0=DOWN).facts, "").address == "n1"
     assert done_step(observation(THREE, n0=DOWN, n1=DOWN, n2=DOWN).facts, "") is None
+
+
+@pytest.mark.parametrize(
+    ("before", "keys", "step"),
+    [
+        (["done n0"], {"requests": "done"}, "drain n1"),
+        (["done n0"], {"unproven": ["s1/good0/0"]}, "drain n1"),
+        (["release n1"], {}, "drain n1"),
+    ],
+)
+def test_a_node_that_says_that_it_needs_a_drain_gets_one(before, keys, step):
+    assert sent("release n1", before, n1=UNDRAINED, **keys) == step
+
+
+@pytest.mark.parametrize(
+    ("step", "due", "keys", "waits"),
+    [
+        (RELEASE, DUE, {}, True),
+        (None, DUE, {}, True),
+        (None, (DueNode("n1", Due.OUTDATED, Rule.QUORUM_NEEDS_IT),), {}, True),
+        (None, (DueNode("n1", Due.OUTDATED, Rule.PAUSED),), {}, False),
+        (None, (DueNode("n2", Due.OUTDATED, None), *DUE), {}, False),
+        (None, (), {}, False),
+        (replace(RELEASE, kind=StepKind.LOCK), DUE, {}, False),
+        (RELEASE, DUE, {"n1": {}}, False),
+        (RELEASE, DUE, {"n1": DOWN}, False),
+        (RELEASE, DUE, {"n1": {**UNDRAINED, "address": "far"}}, False),
+        # Only the leader is asked again, and only if it could go.
+        (RELEASE, DUE, {"leader": "n1", "at": 1029.0}, True),
+        (RELEASE, DUE, {"leader": "n1", "at": 1030.0}, False),
+        (None, DUE, {"leader": "n1", "at": 1030.0}, True),
+        (RELEASE, DUE, {"at": 1030.0}, True),
+    ],
+)
+def test_the_next_node_is_not_released_before_its_drain_has_ended(step, due, keys, waits):
+    seen = observation(THREE, **{"n1": UNDRAINED} | keys)
+    steps, move = [DoneStep(1000.0, StepKind.DRAIN, "n1", "")], Move("", step, due=due)
+    found = with_requests(move, seen.facts, seen.tasks, steps, REQUESTS)
+    waiting = Move("n1 has shards.", at_rest=True, due=due, rule=Rule.QUORUM_NEEDS_IT)
+    assert (found == waiting) is waits
+
+
+def test_a_scale_in_has_requests_until_its_drain_is_undone():
+    surplus = Move("", due=(*DUE, DueNode("n2", Due.SURPLUS, None)))
+    steps = [DoneStep(0.0, kind, "n1", "") for kind in (StepKind.DRAIN, StepKind.RELEASE)]
+    assert is_for_scale_in(surplus, [])
+    assert is_for_scale_in(Move(""), steps)
+    assert not is_for_scale_in(Move("", due=DUE), steps[1:])

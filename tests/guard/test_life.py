@@ -15,9 +15,11 @@ from quorumshift.guard.decisions.events import (
     Stuck,
 )
 from quorumshift.guard.decisions.life import advance
+from quorumshift.guard.decisions.record import Status
 from quorumshift.guard.decisions.state import State
+from quorumshift.guard.decisions.unlocking import Unlock
 from quorumshift.guard.decisions.versions import MINOR, OneWay
-from tests.guard.situations import follow, situation
+from tests.guard.situations import follow, record, situation
 
 SHOWN = {
     "old": "good0 good0",
@@ -144,3 +146,10 @@ def test_only_a_new_version_is_watched():
     state = play("complete new").state
     assert state.watch.voters == ("s0/new1/0", "s0/new1/1")
     assert play("condemn mixed, complete old").state.watch is None
+
+
+def test_during_an_unlock_a_rollback_that_has_begun_is_left_alone():
+    turned = record(status=Status.ROLLING_BACK, bad=("new1",), tried="new1")
+    state = replace(State.of(turned), unlock=Unlock(0, 2000, {}))
+    after = advance(state, Condemned("r-1", "it crashed"), situation("good0 new1 > good2")).state
+    assert (after.record.status, after.record.back["s0"].id) == (Status.ROLLING_BACK, "good2")

@@ -657,3 +657,8 @@ def test_a_new_node_gets_its_vote_without_the_locks_that_the_operator_has_forbid
     assert step(STEADY, n2=LEARNS, **free) == "promote n2"
     assert step(STEADY, n2=OUTSIDE, can=AUTOMATIC, **free) == "admit n2"
     assert step(STEADY, n2=LEARNS | {"locked_until": LATER}, desired=4) == "promote n2"
+
+
+def test_a_voter_that_is_cut_off_is_removed_before_anybody_is_admitted():
+    text, cut_off = "good0 good0 good0 good0 new1 > new1", says(leader=None)
+    assert step(text, desired=5, n1=cut_off, n4=OUTSIDE) == "remove n1"

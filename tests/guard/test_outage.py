@@ -8,11 +8,12 @@ from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase
 from quorumshift.guard.decisions.memory import WAIT, Bake, DoneStep, Loading, Trouble
-from quorumshift.guard.decisions.outage import RESCUED, Outage, outage, rescue
+from quorumshift.guard.decisions.outage import RESCUED, Outage, known_broken, outage, rescue
 from quorumshift.guard.decisions.unlocking import Unlock
-from tests.guard.observations import DOWN, LATER, UNLOCKED, observation, says
-from tests.guard.situations import services
+from tests.guard.observations import DEAD, DOWN, LATER, UNLOCKED, observation, says
+from tests.guard.situations import record, services
 from tests.guard.test_decision import (
+    BAD,
     BAKES,
     BEGUN,
     MANAGED,
@@ -33,6 +34,7 @@ SAID = {"n0": ALONE, **TWO}
 """Two do not answer, and the third has no leader."""
 STALLED = dict.fromkeys(("n0", "n1", "n2"), ALONE)
 LASTS = {"down_since": 970.0, "blameless": True}
+FAILED = {"fault": BAD, "fault_at": 1000.0}
 
 
 def found(text=WAITS, **keys):
@@ -257,3 +259,92 @@ def test_a_node_that_still_loads_is_not_stopped_to_load_again(node, applied, wai
     assert [fault(), fault(60)] == ([WAIT, "DeploymentHeld"] if waits else ["NodeNotReplaced"] * 2)
     assert fault(loading=Loading("n2", 881.0)) == WAIT
     assert (fault(loading=Loading("n2", 880.0)) == WAIT) is waits
+
+
+def test_of_two_voters_none_may_be_down():
+    assert found("good0 | good0", n1=DOWN).mute == ("s1",)
+
+
+def test_a_task_that_ecs_has_not_started_is_not_known_to_be_broken():
+    seen = observation("good0:pending | good0:sick | good0")
+    assert [one.address for one in known_broken(seen.facts.observation, seen.services)] == ["n1"]
+
+
+def test_nobody_is_released_while_a_service_lacks_one_of_its_tasks():
+    assert released(desired=2, **SAID) is None
+
+
+def test_a_rescue_keeps_the_order_of_the_nodes_and_waits_for_no_other_step():
+    locked = {"steps": (DoneStep(999.0, StepKind.LOCK, "n0", ""),)}
+    move = decided(BEGUN, memory=LASTS, poll=locked, **SAID).move
+    assert (move.step.reason, len(move.due)) == (RESCUED, 3)
+
+
+def test_a_rollback_rescues_no_managed_member_and_none_once_it_has_failed():
+    text, keys = "good0 | new1:sick > good2 | new1:sick > good2", {"n0": DOWN, **TWO}
+    assert released(text, turned(), **keys) == "n1"
+    assert released(text, turned(), limits=MANAGED, **keys) is None
+    assert released(text, turned(), memory=LASTS | FAILED, **keys) is None
+
+
+def test_a_poll_has_the_advice_for_now_and_for_a_hold():
+    poll = decided(BEGUN, **TWO).poll
+    assert ("unlock s1 s2" in poll.advice, "deploy a fix" in poll.if_held) == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("text", "memory", "blameless"),
+    [
+        (BEGUN, {}, True),
+        (ONE, {"checked": ()}, False),
+        (BEGUN, {"checked": ("s2/new1/0",)}, False),
+        (BEGUN, {"down_since": 990.0}, False),
+    ],
+)
+def test_an_outage_is_not_the_versions_only_if_it_began_before_its_first_member(
+    text, memory, blameless
+):
+    assert decided(text, memory=memory, **STALLED).poll.memory.blameless is blameless
+
+
+@pytest.mark.parametrize(
+    ("text", "known"),
+    [("new1 | new1 | new1", three()), ("good0 | new1 > good2 | new1 > good2", turned())],
+)
+def test_neither_a_rollback_nor_what_no_lock_keeps_out_waits_for_an_unlock(text, known):
+    memory = {**LASTS, "progress_at": 0.0}
+    fault = decided(text, known, memory=memory, n0=DOWN, **TWO).poll.memory.fault
+    assert fault.error == "NodeNotReplaced"
+
+
+@pytest.mark.parametrize(
+    ("last", "memory", "keys", "ends"),
+    [
+        ("good0", {"steady_since": 940.0}, {}, True),
+        ("good0", {}, {"n1": ALONE}, True),
+        ("good0", {"checked": ()}, {}, False),
+        ("good0", {}, {"n2": UNLOCKED}, False),
+        ("good0", {}, {"cluster": {"incomplete": ("A stream lags.",)}}, False),
+        ("good0", {}, {"n2": DOWN | UNLOCKED}, False),
+        ("good0", {}, {"n2": says(complaint="lags")}, False),
+        ("good0", {"down_since": 900.0}, {"n2": DOWN, "n3": DOWN}, False),
+        ("> good0", {}, {}, False),
+        ("good0 good0:failed", {}, {"n1": {}, "n5": DEAD}, False),
+    ],
+)
+def test_but_only_if_nothing_else_is_amiss(last, memory, keys, ends):
+    text = f"new1 | good0 | good0 | good0 | {last}"
+    known = record("new1", "good0 " * 5)
+    memory = {"inherited": tuple(f"s{n}/good0/0" for n in range(1, 5)), **memory}
+    phase = decided(text, known, memory=memory, **{"n1": DOWN} | keys).poll.phase
+    assert (phase is Phase.DEPLOYED) is ends
+
+
+def test_a_rollback_that_has_failed_does_not_end_well_for_want_of_a_quorum():
+    memory = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": 900.0, **FAILED}
+    assert decided(OLD, turned(), memory=memory, n0=DOWN, **TWO).poll.phase is Phase.ROLLING_BACK
+
+
+def test_the_tasks_from_before_are_in_order_so_that_nothing_is_stored_anew():
+    inherited = decided("good0 " * 12 + "> new1", desired=12).poll.memory.inherited
+    assert inherited == tuple(sorted(f"s0/good0/{n}" for n in range(12)))

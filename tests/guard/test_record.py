@@ -57,6 +57,30 @@ def test_the_ways_out_fit_the_hold():
 
 
 @pytest.mark.parametrize(
+    ("fields", "keys", "command"),
+    [
+        ({}, {}, "quorumshift stop"),
+        ({"converted": "s0"}, {}, ""),
+        ({"image_gone": True}, {}, ""),
+        ({"frozen": True}, {}, ""),
+        ({"frozen": True}, {"twins": True}, "quorumshift stop"),
+        ({"foreign": True, "ungated": True}, {}, "quorumshift resume"),
+        ({"foreign": True, "ungated": True}, {"twins": True}, "quorumshift stop"),
+    ],
+)
+def test_the_one_command_out_of_a_hold_gives_no_node_to_a_bad_version(fields, keys, command):
+    assert record(**fields).way_out(**keys) == command
+
+
+def test_a_rollback_that_is_held_goes_on_unless_something_else_holds_it():
+    restores = {"foreign": True, "ungated": True}
+    assert record(**restores).ways_out().startswith("deploy a good version")
+    assert record(**restores).ways_out(twins=True) == record().ways_out(twins=True)
+    for why in ({"frozen": True}, {"converted": "s0"}, {"image_gone": True}):
+        assert record(**restores, **why).ways_out() == record(**why).ways_out()
+
+
+@pytest.mark.parametrize(
     ("text", "known", "is_back"),
     [
         ("good0 new1 > new1", {}, False),

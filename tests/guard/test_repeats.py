@@ -5,11 +5,13 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.domain.request.request import Request
+from quorumshift.guard.decisions.events import Condemned
 from quorumshift.guard.decisions.life import advance
 from quorumshift.guard.decisions.record import Status
 from quorumshift.guard.decisions.repeats import Rejected, counted
 from quorumshift.guard.decisions.state import State
-from tests.guard.situations import each, follow, record, situation, version
+from tests.guard.situations import each, follow, record, situation, target, version
 from tests.guard.test_decision import BEGUN, decided, three
 
 BAD = {"status": Status.ROLLING_BACK, "ended_by": EndedBy.CHECK, "foreign": True, "tried": "new1"}
@@ -52,3 +54,34 @@ def test_the_third_try_is_marked_unless_the_operator_asks(to, tries, automatic, 
 def test_and_then_it_is_held_before_its_first_node():
     found = decided(BEGUN, three(repeats=2))
     assert (found.poll.meaning.error, found.move.step) == ("DeploymentHeld", None)
+
+
+def test_a_deployment_that_still_bakes_clears_no_count():
+    assert counted(ONCE, record(bakes=True)) == ONCE
+
+
+def test_the_verdict_is_what_counts_a_try():
+    state = State.of(record(foreign=True, tried="new1"))
+    at = situation("good0 new1 > new1", roll_back_others=True)
+    assert advance(state, Condemned("r-1", "it crashed"), at).state.rejected.tries == 1
+
+
+def test_a_deployment_of_our_own_clears_no_count():
+    state = State(good=each(version, "good0"), rejected=ONCE)
+    ours = replace(follow("ours", "fix", automatic=False), request=Request("rolling"))
+    assert advance(state, ours, situation("good0")).state.rejected == ONCE
+
+
+def test_the_way_back_to_the_good_version_is_never_held():
+    state = State(good=each(version, "good0"), rejected=Rejected(each(version, "good0"), "r-0", 2))
+    assert (
+        advance(state, follow("back", "good"), situation("new1 > good3")).state.record.repeats == 0
+    )
+
+
+def test_a_tool_that_asks_for_the_moved_tag_by_our_pinned_copy_is_recognised():
+    rejected = Rejected(each(version, "moved1"), "r-0", 2)
+    state = State(good=each(version, "good0"), pins=each(target, "pin2"), rejected=rejected)
+    assert (
+        advance(state, follow("third", "pin"), situation("pin2 > pin3")).state.record.repeats == 2
+    )

@@ -41,6 +41,11 @@ def test_a_voter_that_stops_has_failed_unless_somebody_wanted_that():
     assert after(WATCH, "new1 new1 new1:stopping") == WATCH
 
 
+def test_a_voter_with_its_own_service_has_that_name():
+    hangs = replace(WATCH, voters=("s1/new1/0",), unwell=("s1/new1/0",))
+    assert after(hangs, "new1 | new1", n1=DOWN).failure.startswith("s1 ")
+
+
 def test_a_voter_that_hangs_must_show_in_two_observations_that_are_apart():
     once = after(WATCH, n2=DOWN)
     assert once == replace(WATCH, unwell=TASKS[2:], unwell_at=1000.0)

@@ -170,7 +170,7 @@ class _Decider:
             self._count_failures_of_rollback(record)
             return record
         primaries = {one.name: one.primary.id for one in seen.services}
-        shown = {name: one for name, one in record.targets.items() if primaries[name] == one.id}
+        shown = {name: one for name, one in record.targets.items() if primaries.get(name) == one.id}
         self._remember(targets={**poll.memory.targets, **shown})
         new = (
             (one, record.targets[one.name]) for one in seen.services if one.name in record.targets

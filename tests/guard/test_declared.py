@@ -1,0 +1,264 @@
+"""The decisions for declared nodes, whose answers may be about the whole cluster."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Colour, Membership
+from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rules import Gate, Rule
+from quorumshift.guard.decisions import verdict
+from quorumshift.guard.decisions.advice import if_held, next_step
+from quorumshift.guard.decisions.memory import Trouble
+from quorumshift.guard.decisions.outage import is_echo
+from quorumshift.guard.decisions.services import as_nodes, may_run_beside, runs_twice, why_twins
+from tests.guard import test_decision, test_verdict
+from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
+from tests.guard.test_decision import BEGUN, ONE, STATIC, decided, three, turned
+from tests.guard.test_nodes import BAKING, DECLARED, OLD, PINNED, STEADY, SWAP, flags, moved, rule
+from tests.guard.test_outage import DECLARED as CLUSTER
+
+NO = says(complaint="is not ready")
+STARTS = NO | UNLOCKED
+BESIDE = {"n3": UNLOCKED}
+"""A new node is ready beside the three old ones."""
+ECHO = {"n0": NO, "n1": NO, "n2": DOWN}
+BAD = {"service": {"unproven": "n0 n1 n2"}}
+SOME_BAD, ALL_BAD = "good0 | new1 > good2 | new1 > good2", " | ".join(["new1 > good2"] * 3)
+
+
+def turn(text, gate=None, **keys):
+    """The step, or else the rule that holds the first due node, or else what is awaited."""
+    move = moved(text, gate, **DECLARED | keys)
+    if move.step:
+        return f"{move.step.kind} {move.step.address}"
+    return (move.due and move.due[0].rule) or move.reason
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "then"),
+    [
+        (SWAP, BESIDE, "release n0"),
+        (OLD, {}, Rule.SUCCESSOR_NOT_READY),
+        (SWAP, {"n3": STARTS}, Rule.SUCCESSOR_NOT_READY),
+        ("good0 good0 new1 new1 > new1", {"n3": STARTS}, Rule.SUCCESSOR_NOT_READY),
+        (OLD, {"service": {"surges": False}}, "release n0"),
+        (OLD, {"n1": NO}, "release n1"),
+        (OLD, {"n1": UNLOCKED}, "ECS has not stopped n1 yet."),
+    ],
+)
+def test_in_one_service_a_ready_node_waits_for_its_successor(text, keys, then):
+    assert turn(text, **keys) == then
+
+
+def test_only_a_new_task_beyond_the_desired_count_is_a_successor():
+    assert rule("good0 good0 new1 > new1", n2=UNLOCKED, **DECLARED) is Rule.SUCCESSOR_NOT_READY
+    assert rule(SWAP, n1=DOWN, n2=STARTS, n3=STARTS, **DECLARED) is Rule.QUORUM_NEEDS_IT
+
+
+def test_the_wait_for_it_names_the_service():
+    assert moved(OLD, **DECLARED).reason == "s0 has no new task that is ready."
+
+
+@pytest.mark.parametrize(
+    ("text", "gate", "keys", "then"),
+    [
+        (SWAP, BAKING, {**BESIDE, "n1": NO}, "release n1"),
+        (SWAP, Gate(Rule.PAUSED, ""), {**BESIDE, "n1": NO}, Rule.PAUSED),
+        (SWAP, BAKING, BESIDE, Rule.BAKING),
+        (SWAP, BAKING, {"n1": NO, "n3": STARTS}, Rule.BAKING),
+        (OLD, BAKING, {"n1": NO}, Rule.BAKING),
+    ],
+)
+def test_a_broken_node_makes_room_for_its_stand_in_during_the_bake(text, gate, keys, then):
+    assert turn(text, gate, **keys) == then
+
+
+@pytest.mark.parametrize(
+    ("text", "desired", "then"),
+    [
+        (STEADY, 3, ""),
+        (STEADY, 2, "release n0"),
+        ("good0 good0 good0 | good0 good0", 2, "release n0"),
+        ("good0 good0 new1 > new1 | good0 good0", 2, Rule.TWINS),
+        ("good0 good0 | good0", 1, Rule.TWINS),
+    ],
+)
+def test_a_task_too_many_is_a_scale_in_or_a_twin(text, desired, then):
+    assert turn(text, desired=desired) == then
+
+
+def test_a_scale_in_is_drained_although_nobody_deploys():
+    nobody = {"deployment": Deployment("", Progress.RUNNING)}
+    limits = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
+    found = decided(STEADY, limits=limits, poll=nobody, desired=2, **CLUSTER)
+    assert test_decision.step(found) == "drain n0"
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "then"),
+    [
+        ("new1 | new1 | good0 > new1", ECHO, "release n2"),
+        (BEGUN, {**ECHO, "n2": DOWN | PINNED}, Rule.QUORUM_NEEDS_IT),
+        (ONE, {"n2": NO}, Rule.ONE_AT_A_TIME),
+        (ONE, ECHO, Rule.ONE_AT_A_TIME),
+        (ONE, {**ECHO, "n2": STARTS}, Rule.ONE_AT_A_TIME),
+        (BEGUN, {"n1": NO, "n2": NO}, Rule.QUORUM_NEEDS_IT),
+        (BEGUN, {"n1": STARTS, "n2": NO}, "ECS has not stopped n1 yet."),
+        (SWAP, {**BESIDE, "n1": DOWN, "n2": NO}, "release n1"),
+        (SOME_BAD, {"n1": NO, "n2": NO, **BAD}, "release n1"),
+        (ALL_BAD, {**ECHO, "n2": NO, **BAD}, Rule.QUORUM_NEEDS_IT),
+        (ALL_BAD, {**ECHO, "n1": DOWN, **BAD}, "release n1"),
+        (ALL_BAD, {"n0": NO, "n1": DOWN, "n2": STARTS, **BAD}, Rule.QUORUM_NEEDS_IT),
+    ],
+)
+def test_while_several_say_no_only_one_that_is_known_to_be_broken_goes(text, keys, then):
+    assert turn(text, **keys) == then
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "locks"),
+    [
+        (ONE, {"n2": STARTS}, False),
+        ("new1 | new1 | new1", {"n2": STARTS | {"colour": Colour.GREEN}}, False),
+        (ONE, {"n1": STARTS, "n2": STARTS}, True),
+        (ONE, {"n2": UNLOCKED}, True),
+        ("good0 | good0 | good0", {"n2": STARTS}, True),
+        ("> new1 | good0 > new1 | new1", {"n1": STARTS}, True),
+        ("good0 > new1 | new1 | new1", {"n1": STARTS, "n2": STARTS}, True),
+    ],
+)
+def test_the_node_that_was_taken_down_gets_its_lock_only_when_it_is_ready(text, keys, locks):
+    assert turn(text, **keys).startswith("lock ") is locks
+
+
+@pytest.mark.parametrize(
+    ("membership", "incomplete", "pending"),
+    [
+        (Membership.DECLARED, ("A task stops.",), True),
+        (Membership.DECLARED, (), False),
+        (Membership.CONFIRMED, ("A stream lags.",), False),
+    ],
+)
+def test_done_may_be_due_once_a_task_has_stopped(membership, incomplete, pending):
+    cluster = {"membership": membership, "incomplete": incomplete}
+    assert ("pending" in flags(STEADY, managed=False, cluster=cluster)) is pending
+
+
+@pytest.mark.parametrize(
+    ("keys", "echoes"),
+    [
+        (ECHO, True),
+        ({**ECHO, "n2": STARTS}, True),
+        ({**ECHO, "cluster": {}}, False),
+        ({**ECHO, "n2": NO}, False),
+        ({**ECHO, "n1": DOWN}, False),
+        ({**ECHO, "n1": {}}, False),
+    ],
+)
+def test_a_no_is_an_echo_if_all_but_the_one_that_is_away_say_it(keys, echoes):
+    assert is_echo(observation(STEADY, **CLUSTER | keys).facts.observation) is echoes
+
+
+def test_an_echo_unsettles_nothing():
+    assert test_verdict.of_cluster(test_verdict.poll(), **ECHO, **CLUSTER) == {}
+
+
+@pytest.mark.parametrize(
+    ("keys", "counts"),
+    [
+        ({"n2": NO}, True),
+        ({"n2": NO, "n1": UNLOCKED}, True),
+        ({"n2": NO, "n1": DOWN}, True),
+        ({"n2": NO, "n1": STARTS}, False),
+        ({"n2": DOWN, "n1": STARTS}, True),
+        ({"n2": NO, "n1": STARTS, "cluster": {}}, True),
+    ],
+)
+def test_a_new_nodes_no_counts_not_while_another_is_away(keys, counts):
+    assert ("missed" in test_verdict.of_version(**CLUSTER | keys)) is counts
+
+
+def test_and_its_earlier_troubles_are_forgotten_unless_it_is_silent():
+    before = {"troubles": {test_verdict.NEW: Trouble(5.0, 1, 999.0)}}
+    assert test_verdict.of_version(before, n1=STARTS, n2=NO, **CLUSTER) == {"troubles": {}}
+    assert "troubles" not in test_verdict.of_version(before, n1=STARTS, n2=DOWN, **CLUSTER)
+
+
+@pytest.mark.parametrize(("keys", "applied"), [({}, {"s2/new1/0": 100}), (CLUSTER, {})])
+def test_only_a_raft_has_a_log_that_loads(keys, applied):
+    seen = observation(ONE, n2=NO, **keys)
+    assert verdict.remember_loading(test_verdict.STEADY, seen).applied == applied
+
+
+def test_only_the_one_service_of_all_nodes_has_no_twins():
+    assert [*map(may_run_beside, ([2], [1], [2, 2], []))] == [True, False, False, False]
+    for text, desired, twins in ((SWAP, 3, False), ("good0 new1 > new1 | good0", 1, True)):
+        seen = observation(text, desired=desired)
+        assert runs_twice(seen.services) is bool(why_twins(seen.tasks)) is twins
+
+
+def test_a_service_of_several_counts_as_so_many_nodes():
+    def nodes(text, desired, up=()):
+        found = as_nodes(observation(text, desired=desired).tasks, up)
+        return [(one.name, one.desired, len(one.tasks), len(one.outdated)) for one in found]
+
+    assert nodes("new1 good0 > new1", 3) == [("1", 1, 1, 1), ("0", 1, 1, 0), ("s0", 1, 0, 0)]
+    assert nodes("good0 > new1", 2) == [("0", 1, 1, 1), ("s0", 1, 0, 0)]
+    kept = nodes("new1 good0 good0 > new1", 2, ["s0/new1/0"])
+    assert [name for name, *_ in kept] == ["0", "1"]
+
+
+@pytest.mark.parametrize(
+    ("keys", "volumes", "said"),
+    [
+        ({**ECHO, "n2": NO}, "s0 s1 s2", "`quorumshift unlock s0 s1 s2`"),
+        ({**ECHO, "n2": NO}, "s0", "stop no task, because the data end with the tasks"),
+        ({**ECHO, "n1": DOWN}, "", "`quorumshift unlock s1 s2`"),
+        ({**ECHO, "n0": DEAD, "n1": DOWN}, "", "`quorumshift unlock s1 s2`"),
+        ({"n1": NO, "n2": NO}, "", "`quorumshift unlock s1 s2`"),
+        (
+            {**dict.fromkeys(ECHO, says(leader=None)), "cluster": {}},
+            "",
+            "`quorumshift unlock s0 s1 s2`",
+        ),
+    ],
+)
+def test_without_a_volume_a_no_of_all_nodes_is_no_reason_to_unlock(keys, volumes, said):
+    def stored(service):
+        keeps = service.name in volumes
+        return replace(service, planned=replace(service.planned, keeps_data=keeps))
+
+    seen = observation(BEGUN, three(), desired=1, **CLUSTER | keys)
+    assert said in next_step(replace(seen, services=tuple(map(stored, seen.services))), STATIC)
+
+
+def test_one_node_is_replaced_only_while_all_others_are_ready():
+    def advice(text, **keys):
+        return next_step(observation(text, **CLUSTER | keys), STATIC)
+
+    assert "`quorumshift replace 1`" in advice("good0 good0", n1=NO)
+    assert "`quorumshift replace 2`" in advice(STEADY, **ECHO)
+    assert advice(f"{STEADY} good0", desired=3, n1=NO, n2=NO, n3=NO).count("replace") == 0
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "node"),
+    [
+        ("good0 good0 new1 > good0", {"n1": DOWN | UNLOCKED}, "1"),
+        ("new1 good0 new1 > good0", {"n1": DOWN | UNLOCKED}, "1"),
+        ("good0 new1 good0 > good0", {"n2": DOWN}, None),
+        (STEADY, {"n0": DOWN}, None),
+        ("good0 good0 new1 > good0", {"n1": DOWN, "cluster": {}}, None),
+    ],
+)
+def test_a_broken_task_that_a_rollback_has_taken_back_must_be_replaced(text, keys, node):
+    said = if_held(observation(text, desired=3, **CLUSTER | keys), STATIC)
+    assert said.endswith(f"`quorumshift replace {node}`") if node else not said
+
+
+def test_the_rules_choice_goes_before_a_rescue():
+    text, memory = "good0 | new1 > good2 | new1:sick > good2", {"down_since": 900.0}
+    found = decided(text, turned(), memory=memory, n1=DOWN, n2=DOWN, **CLUSTER)
+    assert test_decision.step(found) == "release n1"

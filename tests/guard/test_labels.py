@@ -1,0 +1,158 @@
+"""What the views call each node, and what they say of it."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from quorumshift.domain.deployment.progress import TaskFailure
+from quorumshift.guard.decisions.labels import in_names, labels_of
+from quorumshift.guard.decisions.memory import WAIT, Label, Trouble
+from quorumshift.guard.decisions.verdict import fault
+from tests.guard.observations import DEAD, observation
+from tests.guard.test_decision import BAD, BEGUN, MANAGED, OLD, ONE, STATIC, decided, three
+
+CRASHED = "good0 > new1 | new1:failed > new1 | good0 > new1"
+UNPLACED = "(service s1) was unable to place a task."
+
+
+def names(seen, before=None):
+    return {key: one.name for key, one in labels_of(seen, before or {}).items()}
+
+
+def with_member(seen, address):
+    """With a further voter, which has no task."""
+    cluster = seen.facts.observation
+    member = replace(cluster.nodes[0], **DEAD, address=address, raft_id="9")
+    cluster = replace(cluster, nodes=(*cluster.nodes, member))
+    return replace(seen, facts=replace(seen.facts, observation=cluster))
+
+
+def test_a_label_has_the_nodes_task_and_version():
+    found = labels_of(observation("good0 | good0 new1 > new1", three(), desired=1), {})
+    assert (found["n2"], found["n2"].node) == (Label("s1/1", "1", "app:2", new=True), "s1")
+    assert (found["n0"].name, found["n0"].revision, found["n0"].new) == ("s0", "app:1", False)
+
+
+def test_only_a_node_with_its_own_service_has_that_name():
+    assert names(observation("good0 | good0")) == {"n0": "s0", "n1": "s1"}
+    assert names(observation("good0")) == {"n0": "0"}
+    assert names(observation("good0 good0")) == {"n0": "0", "n1": "1"}
+
+
+def test_a_task_that_has_failed_keeps_its_name_and_so_does_its_member():
+    seen = observation("good0 good0:failed", n1=DEAD)
+    assert names(seen) == {"n0": "0", "n1": "1", "s0/good0/1": "1"}
+    assert names(with_member(seen, "far"), {"far": Label("ab")})["far"] == "ab"
+
+
+def test_a_member_without_a_task_belongs_to_the_service_that_has_none():
+    assert names(with_member(observation("good0 | > good0"), "far")) == {"n0": "s0", "far": "s1"}
+    assert "far" not in names(with_member(observation("good0 good0"), "far"))
+    assert "far" not in names(with_member(observation("good0 good0", n0=DEAD, n1=DEAD), "s0"))
+
+
+def stages(text, known=None, limits=STATIC, **keys):
+    found = decided(text, known, limits, **keys).poll.deployment.stages
+    return " ".join(f"{one.name}:{one.status}" for one in found)
+
+
+def test_the_stage_that_has_failed_is_that_of_the_blamed_node():
+    assert stages(CRASHED, memory={"fault": BAD}) == "s1:failed s2:pending s0:pending"
+    assert stages(CRASHED) == "s1:running s2:pending s0:pending"
+    unwell = {"fault": BAD, "troubles": {"s2/new1/0": Trouble(1.0, 1, 999.0)}}
+    assert stages(ONE, memory=unwell) == "s2:failed s1:pending s0:pending"
+    assert stages(ONE, memory={"fault": BAD, "checked": ()}).startswith("s2:failed s1:pending")
+    two = "new1:failed > new1 | new1:failed > new1"
+    assert stages(two, three("new1 new1"), memory={"fault": BAD}) == "s0:failed s1:failed"
+
+
+def test_in_one_service_a_new_task_takes_the_stage_of_an_old_one():
+    assert stages("good0 good0 new1 > new1") == "2:done 1:running 0:pending"
+    assert stages("good0 good0 good0 new1 > new1", None, MANAGED) == "3:done 2:running 0:pending"
+    crashes = "good0 good0 good0 new1:failed new1:failed new1:failed > new1"
+    assert stages(crashes, None, MANAGED, memory={"fault": BAD}) == "5:failed 2:pending 0:pending"
+    alone = stages("new1 " * 9, desired=9, memory={"checked": ()})
+    assert alone == "0:running " + " ".join(f"{n}:pending" for n in range(1, 9))
+
+
+@pytest.mark.parametrize(
+    ("text", "desired", "last"),
+    [
+        ("> new1 | > new1", 1, "s1:pending"),
+        ("> new1", 1, "a new node:pending"),
+        ("> new1 | > new1", 2, "a new node:pending"),
+        ("good0 good0 > new1 | > new1", None, "1:pending"),
+    ],
+)
+def test_a_node_without_a_task_has_a_name_only_if_it_has_its_own_service(text, desired, last):
+    known = three(" ".join(["new1"] * len(text.split("|"))))
+    found = stages(text, known, desired=desired)
+    assert found.endswith(last.removeprefix("1")), found
+    assert ("s1:" in found or "s0:" in found) is (last == "s1:pending")
+
+
+def told(text=CRASHED, seen=None, **fields):
+    """A poll with these fields, in names."""
+    seen = seen or observation(text, three(), desired=1 if "|" in text else 3)
+    poll = decided(text).poll
+    failed = [task for one in seen.services for task in one.tasks if task.failure]
+    fields = {"failures": tuple(TaskFailure(one.arn, "it exited", 1) for one in failed)} | fields
+    memory = replace(poll.memory, fault=fields.pop("fault", None))
+    return in_names(replace(poll, labels=labels_of(seen, {}), memory=memory, **fields), seen)
+
+
+@pytest.mark.parametrize("field", ["waits_for", "health", "advice", "if_held"])
+def test_each_sentence_names_its_nodes(field):
+    assert getattr(told(**{field: "n0 lags"}), field) == "s0 lags"
+
+
+@pytest.mark.parametrize(
+    ("text", "error", "cause", "said"),
+    [
+        (CRASHED, "VoterUnhealthy", "n0 lags", "s0 lags"),
+        (CRASHED, "AlarmRang", "n0 lags", "n0 lags"),
+        (CRASHED, "CheckFailed", "n0 lags", "n0 lags"),
+        (CRASHED, "TasksDoNotStart", "it exited", "s1: it exited"),
+        (CRASHED, "TasksDoNotStart", "s1 exited", "s1 exited"),
+        (CRASHED, "TasksDoNotStart", "", ""),
+        ("good0 | new1:failed > new1", "TasksDoNotStart", "it exited", "s1: it exited"),
+        ("good0 new1:failed > new1", "TasksDoNotStart", "it exited", "it exited"),
+        (BEGUN, "TasksDoNotStart", "it exited", "it exited"),
+    ],
+)
+def test_a_cause_names_the_node_unless_it_is_in_the_teams_words(text, error, cause, said):
+    found = told(text, fault=fault(error, cause), meaning=fault(error, cause))
+    assert found.meaning == found.memory.fault == fault(error, said)
+
+
+def test_a_node_is_blamed_only_for_a_bad_version_and_if_it_has_its_own_service():
+    assert told(fault=BAD).blamed == told("good0 | new1:failed > new1", fault=BAD).blamed == ("s1",)
+    assert told().blamed == told("good0 new1:failed > new1", fault=BAD).blamed == ()
+    assert (told().meaning, told(meaning=None).meaning) == (WAIT, None)
+
+
+@pytest.mark.parametrize(
+    ("text", "surges", "events", "at", "says"),
+    [
+        ("> new1", False, [UNPLACED], 100, True),
+        ("> new1", False, ["Its tasks failed."], 100, True),
+        ("> new1", False, ["A task is unhealthy."], 100, True),
+        ("good0 > new1", True, [UNPLACED], 100, True),
+        ("good0 > new1", False, [UNPLACED], 100, False),
+        ("new1", True, [UNPLACED], 100, False),
+        ("> new1", False, [UNPLACED], 99, False),
+        ("> new1", False, ["It is steady.", UNPLACED], 100, False),
+        ("> new1", False, ["It was unable to scale in: 1 tasks under protection."], 100, False),
+        ("> new1", False, [], 100, False),
+    ],
+)
+def test_a_wait_has_ecss_newest_event_if_that_explains_it(text, surges, events, at, says):
+    seen = observation(text, desired=1)
+    (service,), (tasks,) = seen.services, seen.tasks
+    listed = [{"message": one, "createdAt": datetime.fromtimestamp(at, UTC)} for one in events]
+    service = replace(service, described={**service.described, "events": listed})
+    seen = replace(seen, services=(service,), tasks=(replace(tasks, surges=surges),))
+    found = told(OLD, seen, waits_for="It waits.")
+    assert found.waits_for == "It waits." + (f" ECS says: {events[0]}" if says else "")
+    assert in_names(found, seen) == found
