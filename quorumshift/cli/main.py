@@ -220,7 +220,8 @@ def _no_option(command: str, word: str, known: Iterable[str]) -> str:
 def _nearest(word: str, known: Iterable[str]) -> str:
     from difflib import get_close_matches
 
-    found = get_close_matches(word, known, 1)
+    bare = {one.lstrip("-"): one for one in known}  # the dashes make all options look alike
+    found = [bare[one] for one in get_close_matches(word.lstrip("-"), bare, 1)]
     return f" Did you mean {found[0]}?" if found and found[0] not in _WEAKENING else ""
 
 

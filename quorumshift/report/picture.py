@@ -104,9 +104,11 @@ class Picture:
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         found = record(self.scene.execution, self.scene.place, self.now)
         ending = ExecutionResult(found["ending"])
+        heading = Text(f"{title(found)} · {found['execution']} · {clock(found['seconds'])}")
+        heading.truncate(options.max_width - len("╭─  ─╮"), overflow="ellipsis")
         panel = Panel(
             _grid(_rows(self.scene, found, self.now)),
-            title=Text(f"{title(found)} · {found['execution']} · {clock(found['seconds'])}"),
+            title=heading,
             title_align="left",
             border_style=_EDGES.get(ending, "red"),
         )
@@ -242,7 +244,8 @@ def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
         yield view.sides().get(colour, "others"), Text(view.named("; ".join(rows)), style=style)
     if said and said.get("decision") != "proceed":
         why = " ".join(texts(said, "reasons"))
-        why = tolerance_line(table(said, "evidence")) if waits_for(document) else why
+        if waits_for(document) or (view.expects(said) and stages(document)):
+            why = tolerance_line(table(said, "evidence"))  # the reasons' advice is for a start
         yield "cluster", Text(view.named(why), style="yellow")
 
 

@@ -67,6 +67,7 @@ def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -
         ("undo", "there is no command 'undo'. Did you mean rollback?"),
         ("--region eu", "name a command before --region, as in `quorumshift status --region`."),
         ("deploy --imgae v2", "there is no option --imgae. Did you mean --image? `quorumshift dep"),
+        ("stop --yes", "there is no option --yes. `quorumshift stop --help` lists all options"),
         ("watch --otput=json", "there is no option --otput. Did you mean --output?"),
         ("rehearse --falt stop", "there is no option --falt. Did you mean --fault?"),
         ("deploy --auto-approve", "there is no option --auto-approve. `quorumshift deploy --help`"),

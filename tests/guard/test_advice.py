@@ -41,6 +41,8 @@ UNLOCK = {"unlock": Unlock(0, 2000, {})}
 HELD = {"status": Status.HELD, "held_at": ("new1",) * 3, "bad": ("new1",)}
 WAITS = "good0 > new1 | good0 > new1 | good0 > new1 | new1"
 FIVE = record("new1 " * 5, "good0 " * 5)
+FIVE_BACK = "good0 | good0 | good0 | new1:sick > good2 | new1 > good2"
+FIVE_TURNED = replace(FIVE, status=Status.ROLLING_BACK, bad=("new1",))
 STARTS = {**DOWN, **UNLOCKED}
 LATE = Watch("r-1", 2000, failure="it hangs")
 
@@ -84,6 +86,15 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (f"{WAITS} | > new1", FIVE, {**SAID, "n3": STARTS}, "`quorumshift unlock s1 s2`"),
         (BACK, turned(), {"n0": DOWN, **TWO}, "`quorumshift unlock s2`"),
         (BACK, turned(), SAID, "`quorumshift unlock s2`"),
+        (FIVE_BACK, FIVE_TURNED, {**SAID, "n0": DOWN, "n3": DOWN, "n4": ALONE}, "deploy a fix"),
+        (FIVE_BACK, FIVE_TURNED, {"n0": DOWN, **TWO, "n3": DOWN, "n4": DOWN}, "unlock s3 s4`"),
+        (BEGUN, None, SAID, "`quorumshift unlock s1 s2`"),
+        (
+            OLD,
+            three("good0 good0 good0", **RESTORING),
+            {**SAID, "n1": STARTS, "n2": STARTS},
+            "deploy a fix",
+        ),
         ("good0 | good0 | good0 > new1", three("- - new1"), STALLED, "`quorumshift unlock s2`"),
         (ONE, three(), {**SAID, "n2": ALONE | UNLOCKED, "n0": DOWN}, "`quorumshift unlock s0 s1`"),
         (ONE, three(bad=("new1",), foreign=True, ungated=True), {"n2": DOWN}, ""),
@@ -156,6 +167,9 @@ def test_a_lost_quorum_gets_the_guards_advice():
     assert "read the nodes' logs" in with_advice(lost, "").fix
     (gap,) = gaps_of(observation(OLD, desired=1, **SAID, **LOCAL), STATIC)
     assert "`quorumshift replace s1`" in gap.fix
+    held = three(**HELD, ended_by=EndedBy.CHECK)
+    (gap,) = gaps_of(observation(ONE, held, desired=1, **SAID, **LOCAL), STATIC)
+    assert gap.fix == held.ways_out()
 
 
 @pytest.mark.parametrize("desired", [0, 1])

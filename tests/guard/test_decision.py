@@ -666,6 +666,8 @@ def test_ecs_may_show_a_deployment_by_its_counts_or_by_its_tasks(listed, tasks):
         ({"inherited": ()}, False),
         ({"n3": {"report": None}}, False),
         ({"n3": LEARNS}, False),
+        ({"n3": LEARNS | says(complaint="lags", applied_index=0)}, False),
+        ({"n3": LEARNS | DOWN}, True),
         ({"n0": UNLOCKED}, False),
     ],
 )
@@ -675,8 +677,8 @@ def test_a_rollback_ends_a_task_from_before_that_does_not_join(changed, ends):
     known = keys.pop("known", record(status=Status.ROLLING_BACK, bad=("new1",), tried="new1"))
     memory = {"inherited": keys.pop("inherited", ("s0/good0/3",))}
     text, poll = "new1 new1 new1 good0 > good0", {"steps": (last,)}
-    step = decided(text, known, MANAGED, memory=memory, poll=poll, **keys).move.step
-    assert (step is not None and (step.kind, step.address) == (StepKind.END, "n3")) is ends
+    found = decided(text, known, MANAGED, memory=memory, poll=poll, **keys)
+    assert (step(found) == "end n3", len(found.move.due)) == (ends, 3)
 
 
 def test_a_voter_is_not_given_up_for_one_missed_reply():

@@ -240,7 +240,7 @@ def test_one_node_is_replaced_only_while_all_others_are_ready():
 
     assert "`quorumshift replace 1`" in advice("good0 good0", n1=NO)
     assert "`quorumshift replace 2`" in advice(STEADY, **ECHO)
-    assert advice(f"{STEADY} good0", desired=3, n1=NO, n2=NO, n3=NO).count("replace") == 0
+    assert "replace" not in advice(STEADY, n1=NO, n2=DOWN)
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,9 @@ from datetime import UTC, datetime
 import pytest
 
 from quorumshift.domain.deployment.progress import TaskFailure
+from quorumshift.domain.handover.steps import StepKind
 from quorumshift.guard.decisions.labels import in_names, labels_of
-from quorumshift.guard.decisions.memory import WAIT, Label, Trouble
+from quorumshift.guard.decisions.memory import WAIT, DoneStep, Label, Poll, Trouble
 from quorumshift.guard.decisions.verdict import fault
 from tests.guard.observations import DEAD, observation
 from tests.guard.test_decision import BAD, BEGUN, MANAGED, OLD, ONE, STATIC, decided, three
@@ -26,6 +27,11 @@ def with_member(seen, address):
     member = replace(cluster.nodes[0], **DEAD, address=address, raft_id="9")
     cluster = replace(cluster, nodes=(*cluster.nodes, member))
     return replace(seen, facts=replace(seen.facts, observation=cluster))
+
+
+def test_what_an_earlier_release_has_stored_has_no_names_and_no_advice():
+    poll = Poll.without_execution(0.0)
+    assert (DoneStep(0.0, StepKind.LOCK, "n0", "").node, poll.advice, poll.if_held) == ("", "", "")
 
 
 def test_a_label_has_the_nodes_task_and_version():
@@ -48,6 +54,8 @@ def test_a_task_that_has_failed_keeps_its_name_and_so_does_its_member():
 
 def test_a_member_without_a_task_belongs_to_the_service_that_has_none():
     assert names(with_member(observation("good0 | > good0"), "far")) == {"n0": "s0", "far": "s1"}
+    absent = labels_of(with_member(observation("good0 | > good0"), "far"), {})["far"]
+    assert (absent.task, absent.revision, absent.new) == ("", "", False)
     assert "far" not in names(with_member(observation("good0 good0"), "far"))
     assert "far" not in names(with_member(observation("good0 good0", n0=DEAD, n1=DEAD), "s0"))
 

@@ -10,7 +10,7 @@ from quorumshift.domain.rules import Phase
 from quorumshift.guard.decisions.memory import WAIT, Bake, DoneStep, Loading, Trouble
 from quorumshift.guard.decisions.outage import RESCUED, Outage, known_broken, outage, rescue
 from quorumshift.guard.decisions.unlocking import Unlock
-from tests.guard.observations import DEAD, DOWN, LATER, UNLOCKED, observation, says
+from tests.guard.observations import DEAD, DOWN, LATER, OUTSIDE, UNLOCKED, observation, says
 from tests.guard.situations import record, services
 from tests.guard.test_decision import (
     BAD,
@@ -21,6 +21,7 @@ from tests.guard.test_decision import (
     ONE,
     RESTORING,
     STATIC,
+    SWAP,
     decided,
     three,
     turned,
@@ -33,6 +34,7 @@ ALONE = says(leader=None)
 SAID = {"n0": ALONE, **TWO}
 """Two do not answer, and the third has no leader."""
 STALLED = dict.fromkeys(("n0", "n1", "n2"), ALONE)
+LOCAL = {"membership": Membership.LOCAL}
 LASTS = {"down_since": 970.0, "blameless": True}
 FAILED = {"fault": BAD, "fault_at": 1000.0}
 
@@ -238,7 +240,7 @@ def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
     assert phase(turned()) is Phase.ROLLED_BACK
     assert phase(turned(), 941.0) is phase(turned(), limits=MANAGED) is Phase.ROLLING_BACK
     assert phase(three("good0 good0 good0", **RESTORING)) is Phase.DEPLOYED
-    assert phase(three("good0 - -")) is Phase.REPLACING
+    assert phase(three("good0 - -")) is phase(three("- - -")) is Phase.REPLACING
 
 
 @pytest.mark.parametrize(
@@ -285,6 +287,23 @@ def test_a_rollback_rescues_no_managed_member_and_none_once_it_has_failed():
     assert released(text, turned(), **keys) == "n1"
     assert released(text, turned(), limits=MANAGED, **keys) is None
     assert released(text, turned(), memory=LASTS | FAILED, **keys) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "limits", "keys", "lost"),
+    [
+        (BEGUN, STATIC, SAID, "s1 and s2 do not report healthy."),
+        (BEGUN, STATIC, TWO, ""),
+        (BEGUN, STATIC, {**SAID, "n0": ALONE | UNLOCKED}, ""),
+        (SWAP, MANAGED, {**SAID, "n2": DEAD, "n3": OUTSIDE}, "n1 and n2 do not answer."),
+        (SWAP, MANAGED, {**TWO, "n3": OUTSIDE}, ""),
+        (SWAP, MANAGED, {**STALLED, "n3": OUTSIDE}, ""),
+        (SWAP, MANAGED, {**SAID, "n3": OUTSIDE, "cluster": LOCAL | {"unsupported": ("Odd.",)}}, ""),
+    ],
+)
+def test_a_wait_for_the_quorum_names_the_nodes_that_cost_it(text, limits, keys, lost):
+    waits_for = decided(text, None, limits, **{"cluster": LOCAL} | keys).poll.waits_for
+    assert waits_for.partition("The quorum is lost: ")[2] == lost
 
 
 def test_a_poll_has_the_advice_for_now_and_for_a_hold():

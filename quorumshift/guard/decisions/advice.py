@@ -18,7 +18,14 @@ from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
 from quorumshift.domain.recovery.lone_restart import PAGE
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.memory import Limits, Observation
-from quorumshift.guard.decisions.outage import Outage, do, is_echo, known_broken, outage
+from quorumshift.guard.decisions.outage import (
+    Outage,
+    do,
+    is_echo,
+    known_broken,
+    outage,
+    says_leaderless,
+)
 from quorumshift.guard.decisions.record import Record, Status
 from quorumshift.guard.decisions.services import ServiceTasks, as_nodes
 
@@ -132,6 +139,17 @@ def is_down(seen: Observation, limits: Limits) -> bool:
         return bool(outage_of(seen, limits))
     blind = cluster.nodes and not any(node.report for node in cluster.nodes)
     return bool(find_lost_quorum(cluster) or blind) and not cluster.unsupported
+
+
+def why_no_quorum(seen: Observation, limits: Limits) -> str:
+    """Say which nodes cost the quorum; empty: it is not known to be lost."""
+    if found := outage_of(seen, limits):
+        return f"The quorum is lost: {found.text()}" if found.leaderless else ""
+    cluster = seen.facts.observation
+    if not (limits.managed and says_leaderless(cluster) and (lost := find_lost_quorum(cluster))):
+        return ""
+    mute = [node.address for node in (*lost.unreachable, *lost.gone)]
+    return f"The quorum is lost: {and_list(mute)} {do(mute)} not answer."
 
 
 def takes_a_fix(seen: Observation, limits: Limits) -> bool:

@@ -22,7 +22,13 @@ from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import baking, copies, drains, labels, life, verdict
-from quorumshift.guard.decisions.advice import before_all, if_held, is_down, outage_of
+from quorumshift.guard.decisions.advice import (
+    before_all,
+    if_held,
+    is_down,
+    outage_of,
+    why_no_quorum,
+)
 from quorumshift.guard.decisions.events import Completed, Observed
 from quorumshift.guard.decisions.memory import (
     MOST_ITEMS,
@@ -350,6 +356,8 @@ class _Decider:
         if gate and (gate.undoes or move.whole):
             rule = gate.rule
         why = gate.why if gate and move.whole else move.reason
+        if not (move.step or seen.facts.observation.unsupported):
+            why = why_no_quorum(seen, self.limits) or why
         self.poll = replace(poll, waits_for=why, rule=rule, due=move.due)
         if record and poll.deployment.id:
             deployment = replace(record.deployment(), stages=self._stages(record))

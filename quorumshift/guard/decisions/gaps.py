@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.advice import next_step, with_advice
+from quorumshift.guard.decisions.advice import next_step, on_hold, with_advice
 from quorumshift.guard.decisions.identity import GROWN
 from quorumshift.guard.decisions.memory import Limits, Observation
 from quorumshift.guard.decisions.verdict import why_locks_run_out
@@ -32,9 +32,9 @@ def gaps_of(seen: Observation, limits: Limits) -> Iterator[Gap]:
     yield from gaps_of_growth(seen)
     for gap in find_gaps(cluster, seen.facts.policy) if seen.services else ():
         to_zero = gap.code == "too-few-tasks" and not cluster.desired
-        yield with_advice(
-            replace(gap, fix=gap.fix + _ON_PURPOSE * to_zero), next_step(seen, limits)
-        )
+        held = on_hold(seen)
+        advice = next_step(seen, limits) or (held.ways_out() if held else "")
+        yield with_advice(replace(gap, fix=gap.fix + _ON_PURPOSE * to_zero), advice)
 
 
 def gaps_of_growth(seen: Observation) -> Iterator[Gap]:

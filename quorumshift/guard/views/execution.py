@@ -39,7 +39,7 @@ class GuardView(View):
     check = "check"
     stages = "nodes"
     new = "new"
-    without_task = "without a task"
+    without_task = "missing"
     who_waits = "It"
     stop_does = "roll it back"
 
@@ -47,6 +47,8 @@ class GuardView(View):
         """A rollback also replaces tasks, so it has words of its own."""
         if table(table(self.document, "rollback"), "cluster"):
             return {"blue": "restored", "green": "to replace"}
+        if table(self.document, "deployment").get("restores"):
+            return {"blue": "to replace", "green": "restored"}
         return {"blue": "old", "green": "new"}
 
     def request(self) -> dict[str, Any]:

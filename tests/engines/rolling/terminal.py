@@ -187,6 +187,12 @@ class Terminal:
         """The events of the first execution, oldest first."""
         return self._histories[self.world.first.arn].events
 
+    def last_execution(self) -> tuple[dict[str, Any], list[dict[str, Any]]]:
+        """The description and the events of the last deployment."""
+        arn = [one.arn for one in self.world.machines.all.values() if one.machine == DEPLOY][-1]
+        describe = self.world.aws.operations["stepfunctions"]["describe_execution"]
+        return describe(arn), self._histories[arn].events
+
     def revisions(self) -> list[str]:
         """The number of each task's revision."""
         return [task.set.revision.rpartition(":")[2] for task in self.world.service.staying]

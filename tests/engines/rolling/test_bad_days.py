@@ -16,6 +16,8 @@ from tests.crash.rolling.scheduler import JOINING, SHAPES
 from tests.crash.service import LOST
 from tests.engines.rolling.terminal import terminal
 from tests.pages.blocks import ROOT
+from tests.report.recorded import told
+from tests.report.test_picture import drawn, seen
 
 DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 OLD, NEW = ["11"] * 3, ["12"] * 3
@@ -213,6 +215,21 @@ def test_the_message_of_a_hold_says_what_is_down_now(cluster, shape):
     assert ("node-2" in said) is (shape != "stop-first")
     assert "3 of 3" not in said
     assert at.json(1, "watch")["nodeByNode"]["phase"] == "held"
+
+
+def test_the_picture_of_a_hold_and_of_its_rollback_has_the_guards_words(cluster):
+    def picture():
+        return drawn(seen(told(*at.last_execution())), width=70)
+
+    at = cluster("static,hold", "bad:crashes@0")
+    at.somebody_deploys()
+    at.until_ended()
+    assert "2 of 3 voters are healthy; tolerance is 0" in picture()
+    assert picture().splitlines()[0].endswith("… ─╮")
+    at.run(0, "stop --no-wait")
+    at.wait(5)
+    at.until_ended()
+    assert "restored  3 voters" in picture()
 
 
 @pytest.mark.parametrize("shape", ["double", "each"])

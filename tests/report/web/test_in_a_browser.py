@@ -384,14 +384,22 @@ HARD_TO_READ = """() => {
 }"""
 
 
+def lanes(page: Page) -> dict[str, str]:
+    """Node → what its row tells. The marks and the axis have rows without a name."""
+    names = filter(None, page.locator("#lanes dt").all_inner_texts())
+    told = [one.get_attribute("aria-label") for one in page.locator("#lanes svg").all()]
+    return dict(zip(names, told, strict=True))
+
+
 def test_a_service_that_is_updated_a_moment_later_is_shown_as_old(page: Page, tmp_path) -> None:
     with terminal("static", tmp_path) as at:
         at.somebody_deploys()
         at.wait(120)
         at.run(0, f"report -o {tmp_path}/page.html")
     page.goto((tmp_path / "page.html").as_uri())
-    names = [one.split()[0] for one in page.locator("#lanes dt").all_inner_texts()]
-    assert names == ["b1", "b2", "b3", "g1"]
+    assert [*lanes(page)] == ["node-1", "node-2", "node-3"]
+    assert page.locator("#lanes svg:has(.l-old)").count() == 3
+    assert page.locator("#lanes svg:has(.l-new)").count() == 1
 
 
 def test_a_rolling_deployment_shows_its_steps_and_no_traffic(page: Page, tmp_path: Path) -> None:
@@ -399,13 +407,11 @@ def test_a_rolling_deployment_shows_its_steps_and_no_traffic(page: Page, tmp_pat
         rolled_back_after_a_node(at)
         at.run(0, f"report -o {tmp_path}/page.html")
     page.goto((tmp_path / "page.html").as_uri())
-    assert "release b2" in text(page, "path")
+    assert "release node-2" in text(page, "path")
     assert "rolled back: the deployment was rejected" in text(page, "path")
-    assert "Restored" in text(page, "nodes")
-    names = [one.split()[0] for one in page.locator("#lanes dt").all_inner_texts()]
-    told = [one.get_attribute("aria-label") for one in page.locator("#lanes svg").all()]
-    rows = dict(zip(names, told, strict=True))
-    assert ("leader" in rows["b1"], "leader" in rows["g1"]) == (True, True), rows
+    assert text(page, "nodes").count("sample:11, old") == 3
+    rows = lanes(page)
+    assert ("leader" in rows["node-1"], "leader" in rows["node-2"]) == (True, True), rows
     assert page.locator("#lanes .l-new").count()
     shown = APPROVALS.sub("", page.locator("body").inner_text())
     assert OF_BLUE_GREEN.findall(shown) == []

@@ -142,7 +142,7 @@ class Group:
         return {e["lifecycleEventName"]: e for e in self.target(deployment)["lifecycleEvents"]}
 
     def end(self, deployment: str, status: str) -> dict[str, Any]:
-        until(lambda: self.info(deployment)["status"] in ENDED, 20)
+        until(lambda: self.info(deployment)["status"] in ENDED)
         info = self.info(deployment)
         assert info["status"] == status, info
         return info
