@@ -13,6 +13,13 @@ import pytest
 from awsstage.core.preflight import CannotStart
 from quorumshift.adopt import presets
 from quorumshift.cli.main import main
+from quorumshift_rehearsal import ROLLING
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.result import Outcome
+from quorumshift_rehearsal.rolling.deploying import OUTSIDE
+from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
+from quorumshift_rehearsal.run import Rehearsal
+from quorumshift_rehearsal.samples import SAMPLES
 from quorumshift_rehearsal.stock import stock_server
 
 SERVERS = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", "/nonexistent"))
@@ -27,11 +34,15 @@ ready_container = "ready"
 """
 
 
-def rehearse(server, *options, **variables):
+def needs(server):
     try:
         stock_server(server).version()
     except CannotStart as error:
         pytest.skip(str(error))
+
+
+def rehearse(server, *options, **variables):
+    needs(server)
     program = Path(sys.executable).with_name("quorumshift")
     command = [program, "rehearse", "--rate", "20", "--output", "json", *options]
     ran = subprocess.run(command, capture_output=True, text=True, env=os.environ | variables)
@@ -93,6 +104,19 @@ def test_patroni_keeps_every_write_with_tls_and_a_password(fault, end):
     assert kept(result) == (end, 0, 0)
     logs = "".join(one.read_text() for one in Path(result["logs"], "tasks").glob("*.log"))
     assert ("received switchover request" in logs) == (not fault)
+
+
+@pytest.mark.slow
+def test_patroni_keeps_every_write_with_only_two_nodes():
+    """The command takes no such size, because its judge counts a majority. Patroni needs none."""
+    needs("patroni")
+    sample = SAMPLES["patroni"]
+    how = {"engine": ROLLING, "shape": SERVICE_PER_NODE, "way": OUTSIDE}
+    with Rehearsal(Options(2, 20, 50, sample.speed, None, sample.file(), **how)) as rehearsal:
+        result = rehearsal.run()
+    assert (result.outcome, result.nodes) == (Outcome.DEPLOYED, 2)
+    assert result.writes.acknowledged > 100
+    assert result.writes.lost + result.writes.unreadable == 0
 
 
 @pytest.mark.slow

@@ -112,8 +112,7 @@ def wrong(told: dict[str, Any]) -> set[str]:
 def test_the_doctor_finds_the_whole_stack_as_it_should_be(came_up: dict[str, Any]) -> None:
     told = came_up["doctor"]["fit"]
     assert wrong(told) == EXPECTED
-    simulated = [name for name, text in told["skip"].items() if "SimulatePrincipalPolicy" in text]
-    assert len(simulated) == 3
+    assert not [name for name, text in told["skip"].items() if "SimulatePrincipalPolicy" in text]
 
 
 def test_the_doctor_names_what_was_spoilt(came_up: dict[str, Any]) -> None:

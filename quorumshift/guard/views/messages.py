@@ -181,7 +181,7 @@ def _what_has_started(state: DeployState) -> str:
     if deployment.restores:
         how = "brings back the revisions from before an unfinished deployment"
     where = f" in {and_list(deployment.services)}" if deployment.services else ""
-    bakes = f" The first one must vote for {deployment.bake_seconds} s before the next begins."
+    bakes = f" The first one must serve for {deployment.bake_seconds} s before the next begins."
     then = "held, with all votes locked" if deployment.held_if_bad else "rolled back"
     text = (
         f"Deployment {deployment.id} {how}{where}. One node at a time is replaced, when the "
