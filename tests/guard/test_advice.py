@@ -14,6 +14,7 @@ from quorumshift.guard.decisions.advice import (
     on_hold,
     outage_of,
     takes_a_fix,
+    why_no_quorum,
     with_advice,
 )
 from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
@@ -170,6 +171,12 @@ def test_a_lost_quorum_gets_the_guards_advice():
     held = three(**HELD, ended_by=EndedBy.CHECK)
     (gap,) = gaps_of(observation(ONE, held, desired=1, **SAID, **LOCAL), STATIC)
     assert gap.fix == held.ways_out()
+    gone = replace(observation(OLD, desired=1, **SAID, **LOCAL), missing=("s3",))
+    assert "read the nodes' logs" in [*gaps_of(gone, STATIC)][-1].fix
+
+
+def test_nodes_that_only_we_do_not_reach_have_not_cost_the_quorum():
+    assert why_no_quorum(observation(OLD, desired=1, **TWO, **LOCAL), STATIC) == ""
 
 
 @pytest.mark.parametrize("desired", [0, 1])
@@ -241,8 +248,9 @@ def test_a_hold_is_a_gap_and_so_are_its_locks_anew_in_each_hour():
 
 
 def test_only_too_few_tasks_are_excused_by_the_key():
-    seen = observation("good0 good0 good0", desired=0, n1=DEAD, n2=DEAD, **LOCAL)
-    assert {g.code for g in gaps_of(seen, MANAGED) if "may_scale" in g.fix} <= {"too-few-tasks"}
+    seen = observation("good0 good0 good0", desired=0, cluster={"unreadable": ("a tag",)})
+    told = {gap.code: "may_scale_to_zero" in gap.fix for gap in gaps_of(seen, MANAGED)}
+    assert told == {"too-few-tasks": True, "unreadable-tag": False}
 
 
 def test_an_outage_is_only_that_of_static_nodes_whose_services_are_there():

@@ -123,6 +123,7 @@ def test_while_several_say_no_only_one_that_is_known_to_be_broken_goes(text, key
         (ONE, {"n2": STARTS}, False),
         ("new1 | new1 | new1", {"n2": STARTS | {"colour": Colour.GREEN}}, False),
         (ONE, {"n1": STARTS, "n2": STARTS}, True),
+        (BEGUN, {"n1": STARTS, "n2": STARTS}, False),  # ECS is stopping the first one
         (ONE, {"n2": UNLOCKED}, True),
         ("good0 | good0 | good0", {"n2": STARTS}, True),
         ("> new1 | good0 > new1 | new1", {"n1": STARTS}, True),
@@ -188,7 +189,7 @@ def test_and_its_earlier_troubles_are_forgotten_unless_it_is_silent():
 
 @pytest.mark.parametrize(("keys", "applied"), [({}, {"s2/new1/0": 100}), (CLUSTER, {})])
 def test_only_a_raft_has_a_log_that_loads(keys, applied):
-    seen = observation(ONE, n2=NO, **keys)
+    seen = observation(ONE, n2=NO, term=0, **keys)
     assert verdict.remember_loading(test_verdict.STEADY, seen).applied == applied
 
 
@@ -250,6 +251,7 @@ def test_one_node_is_replaced_only_while_all_others_are_ready():
         ("new1 good0 new1 > good0", {"n1": DOWN | UNLOCKED}, "1"),
         ("good0 new1 good0 > good0", {"n2": DOWN}, None),
         (STEADY, {"n0": DOWN}, None),
+        ("good0 good0:sick new1 > good0", {"n0": DOWN, "n1": DOWN}, None),
         ("good0 good0 new1 > good0", {"n1": DOWN, "cluster": {}}, None),
     ],
 )

@@ -146,7 +146,7 @@ def why_no_quorum(seen: Observation, limits: Limits) -> str:
     if found := outage_of(seen, limits):
         return f"The quorum is lost: {found.text()}" if found.leaderless else ""
     cluster = seen.facts.observation
-    if not (limits.managed and says_leaderless(cluster) and (lost := find_lost_quorum(cluster))):
+    if not (says_leaderless(cluster) and (lost := find_lost_quorum(cluster))):
         return ""
     mute = [node.address for node in (*lost.unreachable, *lost.gone)]
     return f"The quorum is lost: {and_list(mute)} {do(mute)} not answer."
