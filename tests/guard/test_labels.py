@@ -113,6 +113,7 @@ def told(text=CRASHED, seen=None, **fields):
 @pytest.mark.parametrize("field", ["waits_for", "health", "advice", "if_held"])
 def test_each_sentence_names_its_nodes(field):
     assert getattr(told(**{field: "n0 lags"}), field) == "s0 lags"
+    assert getattr(told(**{field: "n1 is stopping"}), field) == "s1 is stopping"
 
 
 @pytest.mark.parametrize(

@@ -112,7 +112,9 @@ def stages(
 
 def in_names(poll: Poll, seen: Observation) -> Poll:
     """Return a poll whose sentences name the nodes, with ECS's reason for a wait."""
-    names = names_of(poll.labels)
+    of_task = _of_tasks(seen)  # a declared node that is stopping is no node, and has no label
+    ran = {task.address: of_task[task.arn] for one in seen.services for task in one.tasks}
+    names = names_of(ran | dict(poll.labels))
 
     def naming(found: DeploymentAssessment) -> DeploymentAssessment:
         if found.error in _IN_OTHERS_WORDS or not found.cause:
