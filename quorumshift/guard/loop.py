@@ -352,7 +352,7 @@ class Guard:
                 text = f"{seen.frozen}. It goes on afterwards."
                 poll = self._notify_once(poll, seen, FROZEN, "paused", text)
             poll = self._warn_of_outage(self._warn_of_waits(poll, seen, record), seen)
-            poll = self._warn_of_loading(poll, seen)
+            poll = self._warn_of_spare(self._warn_of_loading(poll, seen), seen)
         return poll, self._pause(poll, at_rest=move.at_rest)
 
     def _if_table_answers(self, poll: Poll, write: Callable[[], None]) -> Poll:
@@ -470,6 +470,16 @@ class Guard:
             "usual, raise deployment.node_minutes."
         )
         return self._notify_once(poll, seen, "loading", "waits for a node that loads", text)
+
+    def _warn_of_spare(self, poll: Poll, seen: Observation) -> Poll:
+        since = poll.memory.unspared_since
+        if since is None or poll.at - since < self.limits.node_seconds:
+            return poll
+        text = (
+            f"{poll.waits_for} That has lasted {self.settings.node_minutes} minutes. Next: mend "
+            "what the server names, and the deployment goes on. It is held at its deadline."
+        )
+        return self._notify_once(poll, seen, "spare", "can spare no node", text)
 
     def _notify_once(
         self,

@@ -7,7 +7,7 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour, Membership
 from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.rules import Gate, Rule
+from quorumshift.domain.rules import Due, DueNode, Gate, Rule
 from quorumshift.guard.decisions import verdict
 from quorumshift.guard.decisions.advice import if_held, next_step
 from quorumshift.guard.decisions.memory import Trouble
@@ -15,6 +15,7 @@ from quorumshift.guard.decisions.outage import is_echo
 from quorumshift.guard.decisions.services import as_nodes, may_run_beside, runs_twice, why_twins
 from tests.guard import test_decision, test_verdict
 from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
+from tests.guard.test_advice import FIVE
 from tests.guard.test_decision import BEGUN, ONE, STATIC, decided, three, turned
 from tests.guard.test_nodes import BAKING, DECLARED, OLD, PINNED, STEADY, SWAP, flags, moved, rule
 from tests.guard.test_outage import DECLARED as CLUSTER
@@ -24,6 +25,8 @@ STARTS = NO | UNLOCKED
 BESIDE = {"n3": UNLOCKED}
 """A new node is ready beside the three old ones."""
 ECHO = {"n0": NO, "n1": NO, "n2": DOWN}
+ALL_NO = {f"n{n}": NO for n in range(5)}
+CONDEMNED = Gate(Rule.BAD_VERSION, "")
 BAD = {"service": {"unproven": "n0 n1 n2"}}
 SOME_BAD, ALL_BAD = "good0 | new1 > good2 | new1 > good2", " | ".join(["new1 > good2"] * 3)
 
@@ -65,13 +68,15 @@ def test_the_wait_for_it_names_the_service():
     ("text", "gate", "keys", "then"),
     [
         (SWAP, BAKING, {**BESIDE, "n1": NO}, "release n1"),
+        (SWAP, CONDEMNED, {**BESIDE, "n1": NO, "service": {"may_retire": False}}, "release n1"),
+        (SWAP, None, {**BESIDE, "service": {"may_retire": False}}, Rule.BAD_VERSION),
         (SWAP, Gate(Rule.PAUSED, ""), {**BESIDE, "n1": NO}, Rule.PAUSED),
         (SWAP, BAKING, BESIDE, Rule.BAKING),
         (SWAP, BAKING, {"n1": NO, "n3": STARTS}, Rule.BAKING),
         (OLD, BAKING, {"n1": NO}, Rule.BAKING),
     ],
 )
-def test_a_broken_node_makes_room_for_its_stand_in_during_the_bake(text, gate, keys, then):
+def test_a_broken_node_makes_room_for_its_stand_in_also_before_a_rollback(text, gate, keys, then):
     assert turn(text, gate, **keys) == then
 
 
@@ -214,24 +219,28 @@ def test_a_service_of_several_counts_as_so_many_nodes():
 @pytest.mark.parametrize(
     ("keys", "volumes", "said"),
     [
-        ({**ECHO, "n2": NO}, "s0 s1 s2", "`quorumshift unlock s0 s1 s2`"),
-        ({**ECHO, "n2": NO}, "s0", "stop no task, because the data end with the tasks"),
-        ({**ECHO, "n1": DOWN}, "", "`quorumshift unlock s1 s2`"),
-        ({**ECHO, "n0": DEAD, "n1": DOWN}, "", "`quorumshift unlock s1 s2`"),
+        (ALL_NO, "s0 s1 s2 s3 s4", "`quorumshift unlock s0 s1 s2 s3 s4`"),
+        (ALL_NO, "s0", "stop no task, because the data end with the tasks"),
         ({"n1": NO, "n2": NO}, "", "`quorumshift unlock s1 s2`"),
+        ({**ALL_NO, "n1": DOWN, "n2": DOWN}, "", "`quorumshift unlock s1 s2`"),
+        ({"n1": NO, "n2": NO, "n3": NO}, "", "stop no task"),
+        ({**ALL_NO, "n0": DEAD, "n1": DOWN, "n2": DOWN}, "", "stop no task"),
+        ({**ALL_NO, "n0": {**NO, "task": None}, "n1": DOWN, "n2": DOWN}, "", "stop no task"),
         (
-            {**dict.fromkeys(ECHO, says(leader=None)), "cluster": {}},
+            {**dict.fromkeys(ALL_NO, says(leader=None)), "cluster": {}},
             "",
-            "`quorumshift unlock s0 s1 s2`",
+            "`quorumshift unlock s0 s1 s2 s3 s4`",
         ),
     ],
 )
-def test_without_a_volume_a_no_of_all_nodes_is_no_reason_to_unlock(keys, volumes, said):
+def test_without_a_volume_only_a_minority_that_is_known_to_be_broken_is_unlocked(
+    keys, volumes, said
+):
     def stored(service):
         keeps = service.name in volumes
         return replace(service, planned=replace(service.planned, keeps_data=keeps))
 
-    seen = observation(BEGUN, three(), desired=1, **CLUSTER | keys)
+    seen = observation(" | ".join(["good0 > new1"] * 5), FIVE, desired=1, **CLUSTER | keys)
     assert said in next_step(replace(seen, services=tuple(map(stored, seen.services))), STATIC)
 
 
@@ -258,6 +267,33 @@ def test_one_node_is_replaced_only_while_all_others_are_ready():
 def test_a_broken_task_that_a_rollback_has_taken_back_must_be_replaced(text, keys, node):
     said = if_held(observation(text, desired=3, **CLUSTER | keys), STATIC)
     assert said.endswith(f"`quorumshift replace {node}`") if node else not said
+
+
+NEEDED = says(needed="cannot be spared")
+FIRST_DUE = (DueNode("n0", Due.OUTDATED, Rule.QUORUM_NEEDS_IT), DueNode("n1", Due.OUTDATED, None))
+
+
+@pytest.mark.parametrize(
+    ("known", "due", "keys", "waits"),
+    [
+        (three(), FIRST_DUE, {"n0": NEEDED}, True),
+        (three(), FIRST_DUE, {}, False),
+        (three(), FIRST_DUE, {"n0": DOWN}, False),
+        (three(), FIRST_DUE, {"n0": NEEDED, "n2": NO}, False),
+        (three(), FIRST_DUE[::-1], {"n0": NEEDED, "n1": NEEDED}, False),
+        (turned(), FIRST_DUE, {"n0": NEEDED}, False),
+    ],
+)
+def test_a_no_of_spare_takes_no_nodes_time_and_is_held_at_the_deadline(known, due, keys, waits):
+    def after(deadline=3600, **memory):
+        poll = {"due": due, "deadline": deadline}
+        memory = {"progress_at": 0.0, **memory}
+        return decided(ONE, known, memory=memory, poll=poll, **CLUSTER | keys).poll.memory
+
+    errors = [one.fault and one.fault.error for one in (after(), after(60))]
+    assert errors == ([None, "DeploymentHeld"] if waits else ["NodeNotReplaced"] * 2)
+    since = [after().unspared_since, after(unspared_since=950.0).unspared_since]
+    assert since == ([1000.0, 950.0] if waits else [None, None])
 
 
 def test_the_rules_choice_goes_before_a_rescue():

@@ -35,7 +35,7 @@ from awsstage.core.loud import (
     refuse,
 )
 from awsstage.core.outage import UNAVAILABLE, Outage
-from awsstage.core.permissions import DENIED, cluster_of, denial, needed, refusal
+from awsstage.core.permissions import DENIED, cluster_of, denial, is_removed, needed, refusal
 from awsstage.core.quick import import_moto
 from awsstage.core.shortcuts import parse_in_turns, take_shortcuts
 from awsstage.core.world import AWS_PORT, REGION, World
@@ -176,6 +176,8 @@ class Gate:
     ) -> Answer:
         if (nothing := self._outage.answer(caller, service)) is not None:
             return nothing
+        if caller and is_removed(caller, self._calls.role(signature(environ).key)):
+            return refuse(environ, service, DENIED, f"the role of {caller} has been deleted")
         try:
             if why := caller and self._network.why_unreached(caller, service):
                 self._world.events.say("network", f"{caller} does not reach {service}: {why}")

@@ -58,6 +58,27 @@ def test_what_is_not_granted_is_refused_loudly(aws: EmbeddedAws, world: World, l
     )
 
 
+def test_an_invocation_that_outlasts_its_function_and_role_has_no_rights(
+    world: World, functions: Functions
+) -> None:
+    source = f"""{SOURCE}
+def leave(event, context):
+    session, listing = botocore.session.get_session(), [("ecs", "list_clusters")]
+    session.set_credentials("administrator", "administrator")
+    session.create_client("lambda").delete_function(FunctionName=context.function_name)
+    before, iam = ask(listing, context), session.create_client("iam")
+    for policy in iam.list_role_policies(RoleName=event)["PolicyNames"]:
+        iam.delete_role_policy(RoleName=event, PolicyName=policy)
+    iam.delete_role(RoleName=event)
+    return before + ask(listing, context)
+"""
+    name, role = functions(source, "leave")["leave"], make_role(world, "ecs:ListClusters")
+    world.client("lambda").update_function_configuration(FunctionName=name, Role=role)
+    event = json.dumps(role.rpartition("/")[2])
+    answer = world.client("lambda").invoke(FunctionName=name, Payload=event)
+    assert json.loads(answer["Payload"].read()) == ["", "AccessDeniedException"]
+
+
 def test_any_function_may_ask_who_it_is(world: World, functions: Functions) -> None:
     source = f"""{SOURCE}
 def who(event, context):

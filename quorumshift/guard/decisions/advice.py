@@ -75,13 +75,14 @@ def before_all(seen: Observation, limits: Limits) -> str:
 
 
 def _to_unlock(found: Outage, seen: Observation) -> list[str]:
-    """If no declared node is ready, a no may be about another one. Without a volume, that is no
-    reason to give up a node's data."""
+    """Without a volume, an unlock gives up a declared node's data. So a majority must stay, and if
+    no node is ready, a no is no reason: it may be about another one."""
     cluster, lasting = seen.facts.observation, all(s.version.keeps_data for s in seen.services)
-    if lasting or seen.facts.health.healthy or not cluster.declared:
+    if lasting or not cluster.declared:
         return [*found.waiting]
-    silent = {_name(node, seen) for node in cluster.nodes if node.task and not node.report}
-    return [name for name in found.waiting if name in silent]
+    answering = {_name(node, seen) for node in cluster.nodes if node.task and node.report}
+    going = [one for one in found.waiting if seen.facts.health.healthy or one not in answering]
+    return going if len(answering - {*going}) >= quorum(cluster.desired) else []
 
 
 def if_held(seen: Observation, limits: Limits) -> str:

@@ -221,6 +221,10 @@ class _Decider:
         self._remember(down_since=(since or self.now) if down else None)
         if since is not None and not down and self.now - since >= LASTING_SECONDS:
             self._remember(progress_at=self.now)  # the outage counts against no node's time
+        if verdict.awaits_spare(self.poll, seen):
+            self._remember(progress_at=self.now, unspared_since=memory.unspared_since or self.now)
+        else:
+            self._remember(unspared_since=None)
         if memory.inherited is None:
             self._remember(inherited=tuple(sorted(t for one in seen.tasks for t in one.tasks)))
         if seen.unlock:  # what the operator does to the nodes says nothing about the version

@@ -206,6 +206,8 @@ class Memory:
     applied: Mapping[str, int] = field(default_factory=dict)
     """Task → how far its log was applied, while a new node catches up."""
     loading: Loading | None = None
+    unspared_since: float | None = None
+    """Since when a declared server says that it cannot spare the next node."""
     leader: str = ""
     """The leader's task."""
     term: int = 0

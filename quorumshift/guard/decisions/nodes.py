@@ -48,7 +48,7 @@ from quorumshift.guard.decisions.outage import is_echo
 from quorumshift.guard.decisions.services import ServiceTasks, may_run_beside
 
 _FEWEST_DECLARED = 2
-_OF_THE_VERSION = (Rule.CHECKS, Rule.BAKING)
+_OF_THE_VERSION = (Rule.CHECKS, Rule.BAKING, Rule.BAD_VERSION)
 
 
 @dataclass(frozen=True, slots=True)
@@ -294,7 +294,7 @@ class _Cluster:
         return stabilising and self._is_gated(node) and self._awaits_successor()
 
     def _has_bad_successor(self, node: Node) -> bool:
-        return not self._service(node).may_retire
+        return not (self._service(node).may_retire or self._has_stand_in(node))
 
     def _is_protected_by_others(self, node: Node) -> bool:
         return is_pinned(node, self.seen.at)

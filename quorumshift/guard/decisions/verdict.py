@@ -311,6 +311,15 @@ def is_loading(memory: Memory, now: float) -> bool:
     return memory.loading is not None and now - memory.loading.at < _LOADING_SECONDS
 
 
+def awaits_spare(poll: Poll, seen: Observation) -> bool:
+    """Whether all declared nodes are ready, and only the server's word keeps the next one. That
+    says nothing about the version."""
+    first = next((one for one in poll.due[:1] if one.rule is Rule.QUORUM_NEEDS_IT), None)
+    node = seen.facts.observation.node(first.address) if first else None
+    says_so = node and node.report and node.report.needed
+    return bool(says_so) and not (seen.facts.health.complaints or poll.is_rollback)
+
+
 def _awaits_unlock(poll: Poll, seen: Observation, record: Record, limits: Limits) -> bool:
     """Whether our locks keep a version from nodes that are down, and nothing speaks against it."""
     found = outage_of(seen, limits)
@@ -330,7 +339,7 @@ def _past_deadline(
     waits_for = poll.waits_for.rstrip(". ")
     cause = f"the deployment was still running after {poll.deadline // 60} minutes: {waits_for}"
     waits = _awaits_unlock(poll, seen, record, limits) or is_loading(poll.memory, seen.at)
-    if seen.unlock or poll.rule is Rule.PAUSED or waits:
+    if seen.unlock or poll.rule is Rule.PAUSED or waits or awaits_spare(poll, seen):
         return fault(HELD, cause)
     error = FROZEN if is_frozen(seen, record) and not poll.is_rollback else "DeadlinePassed"
     return fault(error, cause, "If it only needs more time, raise deadline_minutes.")

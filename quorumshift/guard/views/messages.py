@@ -32,7 +32,13 @@ from quorumshift.guard.decisions.unlocking import Unlock
 _NO_QUORUM = "the Raft cluster has lost its quorum"
 _SECTIONS = {
     guard.ROLLED_BACK: ("rolling back", "rolled back", "held"),
-    guard.WAITS: ("waits for your approval", "waits for a node that loads", "paused", "takes long"),
+    guard.WAITS: (
+        "waits for your approval",
+        "waits for a node that loads",
+        "can spare no node",
+        "paused",
+        "takes long",
+    ),
     guard.QUORUM_LOST: ("waits for nodes that are down", "nodes are down", _NO_QUORUM),
     guard.HOTFIX: ("nodes are unlocked",),
     guard.BROKEN: ("failed",),

@@ -55,6 +55,8 @@ NO_AWS = "the locks held while AWS did not answer"
 SPOKEN_AGAINST = "an alarm, a person or a failure of a new node spoke against the version"
 OLD_VERSION_FAILED = "the version from before failed after a rollback had kept it"
 ALL_SAY_NO = "every node answered no, and its data would have ended with its task"
+ALL_SAY_YES = "a broken node answered that it was ready, and the server could spare none"
+DURING_A_RESTART = "an old node without a volume failed while another had stopped first"
 _AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deployment")
 _LONGEST_OUTAGE = 1800.0
 
@@ -79,17 +81,18 @@ def sick_day(seed: int, schedule: Schedule, size: int, engine: str) -> Schedule:
 
 
 class _Watcher(RollingWatcher):
-    """``down_seconds``: without a quorum, until the last look."""
+    """``down_seconds``: without a quorum, until the last look. ``lost_at``: when it was first."""
 
     def __init__(self, world: RollingWorld) -> None:
         super().__init__(world)
         self.down_seconds, self._looked, self._was_down = 0.0, world.hub.now, False
-        self.is_overruled = False
+        self.is_overruled, self.lost_at = False, None
 
     def look(self) -> None:
         now = self.world.hub.now
         self.down_seconds += (now - self._looked) * self._was_down
         self._looked, self._was_down = now, not self.world.cluster.has_quorum()
+        self.lost_at = self.lost_at or (now if self._was_down else None)
         super().look()
 
     def _why_forced(self) -> str:
@@ -179,9 +182,8 @@ class AttendedWorld(_Day):
 
     def _judge(self) -> Iterator[Wrong]:
         self.watcher.look()
-        if self._nobody_can_tell():
-            self._forced = ALL_SAY_NO
-        elif self.has_data() and not self.is_whole():
+        self._forced = beyond_help = self._why_nobody_can_tell() or self._why_two_were_down()
+        if not beyond_help and self.has_data() and not self.is_whole():
             yield "sick", f"the data exist, and the advice has ended with: {self.operator.last}"
         until = max(self.hub.now, self.last_fault + EVERY_SECONDS)
         self.twin = twin = Unguarded(self.schedule, self.size, engine=self._engine, until=until)
@@ -196,13 +198,25 @@ class AttendedWorld(_Day):
             # If nobody leads once the version has a member, it may be the cause.
             if any(one.kind in _AGAINST or (one.kind == CUT and one.at) for one in self.schedule):
                 self._forced = SPOKEN_AGAINST
-            elif not self._nobody_can_tell():
+            elif not beyond_help:
                 yield "undeployed", "a good version is deployed only without a guard"
 
-    def _nobody_can_tell(self) -> bool:
-        """Whether a node without a volume is cut off, and answers just as the sound ones do."""
-        is_cut = any(one.cut for one in self.cluster.voters())
-        return bool(is_cut and self.service.shape.pooled and self.server and self.server.wide)
+    def _why_nobody_can_tell(self) -> str:
+        """A node is cut off, and answers just as the sound ones do."""
+        if not (self.server and any(one.cut for one in self.cluster.voters())):
+            return ""
+        if self.server.early:
+            return ALL_SAY_YES
+        return ALL_SAY_NO if self.server.wide and self.service.shape.pooled else ""
+
+    def _why_two_were_down(self) -> str:
+        """The quorum went at the moment of a failure that the whole cluster would have borne."""
+        shape, tolerance = self.service.shape, self.size - quorum(self.size)
+        if not (self.server and shape.pooled and shape.stops_first and self.watcher.lost_at):
+            return ""
+        sick = (one for one in self.schedule if one.kind in (HANG, CUT) and one.which <= tolerance)
+        struck = any(one.at and abs(BEGAN + one.at - self.watcher.lost_at) < 1 for one in sick)
+        return DURING_A_RESTART if struck else ""
 
     def _is_forced(self, seconds: float) -> bool:
         """Whether an exception of docs/guarantees.md explains so many seconds more."""

@@ -12,7 +12,7 @@ from quorumshift.guard.reconciler import Reconciler
 from tests.crash.campaign import run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling import world
-from tests.crash.rolling.attended import ATTENDED, ATTENDED_DECLARED
+from tests.crash.rolling.attended import ALL_SAY_YES, ATTENDED, ATTENDED_DECLARED, DURING_A_RESTART
 from tests.crash.rolling.declared import DECLARATION
 from tests.crash.rolling.scheduler import BAD, POOLS
 from tests.crash.rolling.test_rolling import ends
@@ -46,7 +46,7 @@ def test_a_bad_version_is_rolled_back(bad):
 
 @pytest.mark.parametrize(
     ("faults", "end"),
-    [("", "Deployed"), ("bad:joins@0", "RolledBack"), ("bad:hangs@0+9", "RolledBack")],
+    [("", "Deployed"), ("bad:joins@0", "Held"), ("bad:hangs@0+9", "RolledBack")],
 )
 def test_spare_makes_up_for_a_node_that_says_ready_too_early(faults, end):
     assert ends(f"{OUTSIDE},early", faults) == [end]
@@ -157,6 +157,7 @@ def test_a_no_about_the_whole_cluster_keeps_no_bad_node(shape, bad):
         ("pool,wide", "late@720 hang@0#1", 3),
         ("pool-beside", "hang@0#2 checks@0", 5),
         ("pool-beside,lone", "hang@0#1 bad:check@0", 3),
+        ("pool-beside,lone", "late@60 hang@0#1 bad:alarm@0", 3),
         ("pool-beside", "hang@100#1 bad:voter@0+180", 3),
         ("pool", "hang@174.5#1 checks@0 stop:deploy@344.7#2", 3),
     ],
@@ -164,6 +165,27 @@ def test_a_no_about_the_whole_cluster_keeps_no_bad_node(shape, bad):
 def test_a_sick_day_is_no_worse_than_without_a_guard(how, faults, size):
     engine = f"rolling:{how},declared,outside{ATTENDED}"
     assert run(read(faults, world.KINDS), size, engine=engine).wrong == ()
+
+
+@pytest.mark.parametrize(
+    ("how", "faults", "why"),
+    [("pool,wide", "hang@361.5#1", DURING_A_RESTART), ("static,early", "cut@0#3", ALL_SAY_YES)],
+)
+def test_a_day_that_is_beyond_help_loses_no_data_by_our_advice(how, faults, why):
+    ran = run(read(faults, world.KINDS), engine=f"rolling:{how},declared,outside{ATTENDED}")
+    assert (ran.wrong, ran.forced) == ((), why)
+
+
+def test_a_lasting_no_of_spare_is_reported_and_counts_not_against_the_version(cluster):
+    at = cluster(f"{OUTSIDE},unbaked")
+    state = at.world.server.state
+    at.world.server.state = lambda *asked: state(*asked) | {"spare": False}
+    at.somebody_deploys()
+    at.wait(1000)
+    assert "#/spare = false. That has lasted 15 minutes" in at.message("can spare no node")
+    at.world.server.state = state
+    at.until_ended()
+    assert at.world.first.ended.at == "Deployed"
 
 
 def test_no_unlock_is_advised_for_a_node_that_may_only_echo_and_has_no_volume(cluster):

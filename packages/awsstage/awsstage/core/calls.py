@@ -62,12 +62,18 @@ class Calls:
     def __init__(self) -> None:
         self._calls: list[Call] = []
         self._callers: dict[str, str] = {}
+        self._roles: dict[str, str] = {}
         self._lock = threading.Lock()
 
-    def name(self, access_key: str, caller: str) -> None:
-        """Calls signed with this access key id are ``caller``'s."""
+    def name(self, access_key: str, caller: str, role: str = "") -> None:
+        """Calls signed with this access key id are ``caller``'s, who has taken that role."""
         with self._lock:
-            self._callers[access_key] = caller
+            self._callers[access_key], self._roles[access_key] = caller, role
+
+    def role(self, access_key: str) -> str:
+        """The ARN of the role that this access key id is of; empty: of none."""
+        with self._lock:
+            return self._roles.get(access_key, "")
 
     def caller(self, access_key: str) -> str:
         """Whose access key id it is: a function's name, ``""`` for anybody else."""

@@ -22,14 +22,24 @@ _MATCHING = ("ArnEquals", "ArnLike", "StringEquals", "StringLike")
 def refusal(function: str, action: str) -> str:
     """Why the function of this name may not do ``action`` (``ecs:ListTasks``); empty: it may, or
     there is no such function any more."""
+    role = _role_of(function)
+    return role and denial(role, function, action)
+
+
+def is_removed(function: str, role: str) -> bool:
+    """Whether a function is deleted, and its role grants nothing any more. An invocation may
+    outlast both, and then has no rights."""
+    return not (_role_of(function) or policies_of(role))
+
+
+def _role_of(function: str) -> str:
     from moto.awslambda.exceptions import UnknownFunctionException
     from moto.awslambda.models import lambda_backends
 
     try:
-        arn = lambda_backends[ACCOUNT][REGION].get_function(function).role
+        return lambda_backends[ACCOUNT][REGION].get_function(function).role
     except UnknownFunctionException:
         return ""
-    return denial(arn, function, action)
 
 
 def needed(action: str, body: bytes) -> tuple[str, ...]:

@@ -287,7 +287,7 @@ class LambdaEngine:
                 return None, dead("Runtime.ExitError", said)
             with self._lock:
                 self._busy.add(environment)
-        self.calls.name(environment.key, name)
+        self.calls.name(environment.key, name, function.role)
         return environment, environment.ready()
 
     def _give_back(self, function: Any, environment: Environment | None, *, keep: bool) -> None:
