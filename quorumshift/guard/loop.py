@@ -475,9 +475,10 @@ class Guard:
         since = poll.memory.unspared_since
         if since is None or poll.at - since < self.limits.node_seconds:
             return poll
+        advice = next_step(seen, self.limits) or "mend what the server names"
         text = (
-            f"{poll.waits_for} That has lasted {self.settings.node_minutes} minutes. Next: mend "
-            "what the server names, and the deployment goes on. It is held at its deadline."
+            f"{poll.waits_for} That has lasted {self.settings.node_minutes} minutes. The "
+            f"deployment waits until its deadline. Next: {advice}."
         )
         return self._notify_once(poll, seen, "spare", "can spare no node", text)
 

@@ -13,6 +13,7 @@ from quorumshift.guard.decisions.advice import if_held, next_step
 from quorumshift.guard.decisions.memory import Trouble
 from quorumshift.guard.decisions.outage import is_echo
 from quorumshift.guard.decisions.services import as_nodes, may_run_beside, runs_twice, why_twins
+from quorumshift.guard.decisions.unlocking import Unlock
 from tests.guard import test_decision, test_verdict
 from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
 from tests.guard.test_advice import FIVE
@@ -294,6 +295,43 @@ def test_a_no_of_spare_takes_no_nodes_time_and_is_held_at_the_deadline(known, du
     assert errors == ([None, "DeploymentHeld"] if waits else ["NodeNotReplaced"] * 2)
     since = [after().unspared_since, after(unspared_since=950.0).unspared_since]
     assert since == ([1000.0, 950.0] if waits else [None, None])
+
+
+@pytest.mark.parametrize(
+    ("text", "known", "keys", "stop"),
+    [
+        (ONE, three(began=100.0), {}, True),
+        (ONE, three(began=101.0), {}, False),
+        (ONE, three(began=100.0), {"n1": {}}, False),
+        (ONE, three(began=100.0), {"n1": DOWN}, False),
+        (ONE, turned(began=100.0), {}, False),
+        (BEGUN, three(began=100.0), {"n2": NEEDED}, False),
+        ("new1 | new1 | new1", three(began=100.0), {}, False),
+    ],
+)
+def test_then_the_operator_judges_whether_a_new_node_is_the_cause(text, known, keys, stop):
+    seen = observation(text, known, **{"n0": NEEDED, "n1": NEEDED, **CLUSTER} | keys)
+    said = next_step(seen, STATIC)
+    assert said.endswith("run `quorumshift stop`") if stop else not said
+
+
+def test_a_task_that_ends_between_two_reads_breaks_no_advice():
+    keys = {**ALL_NO, "n3": {**NO, "task": "gone"}, **CLUSTER}
+    seen = observation(f"good0 {OLD}", desired=3, **keys)
+    (service,) = seen.services
+    service = replace(service, planned=replace(service.planned, keeps_data=False))
+    assert next_step(replace(seen, services=(service,)), STATIC).startswith("stop no task")
+
+
+@pytest.mark.parametrize(
+    ("tasks", "replaces"), [({"s0": ("2",)}, True), ({"s0": ("1",)}, False), ({}, False)]
+)
+def test_a_silent_node_that_was_unlocked_and_has_stayed_is_not_taken_for_a_starting_one(
+    tasks, replaces
+):
+    seen = observation(STEADY, n0=NO, n1=NO, n2=DOWN | UNLOCKED, **CLUSTER)
+    seen = replace(seen, state=replace(seen.state, unlock=Unlock(0, 1, tasks)))
+    assert ("`quorumshift replace 2`" in next_step(seen, STATIC)) is replaces
 
 
 def test_the_rules_choice_goes_before_a_rescue():

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.naming import short_ids
 from quorumshift.domain.cluster.observation import Node, quorum
+from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.handover.locks import is_ours
@@ -49,7 +50,19 @@ def next_step(seen: Observation, limits: Limits) -> str:
     if nodes := hung(seen, limits):
         return _replace(nodes[0], seen)
     found = outage_of(seen, limits)
-    return _without_command(found, seen) if found else ""
+    return _without_command(found, seen) if found else _if_never_spare(seen, limits)
+
+
+def _if_never_spare(seen: Observation, limits: Limits) -> str:
+    """A no of ``spare`` may be about a slow recovery, or about a new node that only seems ready."""
+    record, judged = seen.record, [one for one in seen.tasks if one.name in _judged(seen)]
+    outdated = {task for one in judged for task in one.outdated}
+    reports = [n.report for n in seen.facts.observation.nodes if n.task in outdated]
+    if not (record and reports and all(one and one.needed for one in reports)):
+        return ""
+    if seen.at - record.began < limits.node_seconds or not any(one.current for one in judged):
+        return ""
+    return "mend what the server names; if a new node is the cause, run `quorumshift stop`"
 
 
 def before_all(seen: Observation, limits: Limits) -> str:
@@ -99,13 +112,15 @@ def _replace(node: Node, seen: Observation) -> str:
 
 
 def _taken_back(seen: Observation) -> set[str | None]:
-    """The tasks that a rollback has made current again: they are older than an outdated one. If we
-    had just released such a task, ECS no longer stops it."""
+    """The tasks that a rollback has made current again: they are older than an outdated one, or
+    the operator has unlocked them by name. ECS no longer stops such a task, and it has no lock."""
     outdated, found = {task for one in seen.tasks for task in one.outdated}, set()
     for service in seen.services if seen.facts.observation.declared else ():
         arns = [task.arn for task in service.tasks]
         last = max((at for at, arn in enumerate(arns) if arn in outdated), default=0)
-        found |= {*arns[:last]} - outdated
+        unlock = seen.state.unlock
+        ids = unlock.tasks.get(service.name, ()) if unlock else ()
+        found |= {*arns[:last], *(arn for arn in arns if task_id(arn).startswith(ids))} - outdated
     return found
 
 
@@ -251,6 +266,7 @@ def _marked(seen: Observation) -> tuple[ServiceTasks, ...]:
 
 
 def _name(node: Node, seen: Observation) -> str:
-    its = next(one for one in seen.tasks if node.task in one.tasks)
+    if not (its := next((one for one in seen.tasks if node.task in one.tasks), None)):
+        return node.address  # its task has ended between two reads
     is_own = len(seen.tasks) > 1 and its.desired <= 1
     return its.name if is_own else short_ids({*its.tasks})[str(node.task)]

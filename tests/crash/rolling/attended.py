@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE
-from tests.crash.rolling.judges import RollingWatcher
+from tests.crash.rolling.judges import UNLOCKED, RollingWatcher
 from tests.crash.rolling.operator import Operator
 from tests.crash.rolling.scheduler import BAD
 from tests.crash.rolling.world import (
@@ -56,9 +56,11 @@ SPOKEN_AGAINST = "an alarm, a person or a failure of a new node spoke against th
 OLD_VERSION_FAILED = "the version from before failed after a rollback had kept it"
 ALL_SAY_NO = "every node answered no, and its data would have ended with its task"
 ALL_SAY_YES = "a broken node answered that it was ready, and the server could spare none"
-DURING_A_RESTART = "an old node without a volume failed while another had stopped first"
+FAILED_MIDWAY = "the old version failed midway, and had no volumes"
 _AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deployment")
 _LONGEST_OUTAGE = 1800.0
+_STOPS_SECONDS = 15.0
+"""A task that was released before a failure has stopped by then."""
 
 
 def sick_day(seed: int, schedule: Schedule, size: int, engine: str) -> Schedule:
@@ -81,18 +83,20 @@ def sick_day(seed: int, schedule: Schedule, size: int, engine: str) -> Schedule:
 
 
 class _Watcher(RollingWatcher):
-    """``down_seconds``: without a quorum, until the last look. ``lost_at``: when it was first."""
+    """``down_seconds``: without a quorum, until the last look. ``lost_at``: when it was first.
+    ``excuse``: what the judge of the matrix says of that."""
 
     def __init__(self, world: RollingWorld) -> None:
         super().__init__(world)
         self.down_seconds, self._looked, self._was_down = 0.0, world.hub.now, False
-        self.is_overruled, self.lost_at = False, None
+        self.is_overruled, self.lost_at, self.excuse = False, None, ""
 
     def look(self) -> None:
         now = self.world.hub.now
         self.down_seconds += (now - self._looked) * self._was_down
         self._looked, self._was_down = now, not self.world.cluster.has_quorum()
-        self.lost_at = self.lost_at or (now if self._was_down else None)
+        if self._was_down and not self.lost_at:
+            self.lost_at, self.excuse = now, super()._why_forced()
         super().look()
 
     def _why_forced(self) -> str:
@@ -182,16 +186,18 @@ class AttendedWorld(_Day):
 
     def _judge(self) -> Iterator[Wrong]:
         self.watcher.look()
-        self._forced = beyond_help = self._why_nobody_can_tell() or self._why_two_were_down()
+        self._forced = beyond_help = self._why_nobody_can_tell() or self._why_lost_for_good()
         if not beyond_help and self.has_data() and not self.is_whole():
             yield "sick", f"the data exist, and the advice has ended with: {self.operator.last}"
         until = max(self.hub.now, self.last_fault + EVERY_SECONDS)
         self.twin = twin = Unguarded(self.schedule, self.size, engine=self._engine, until=until)
         twin.run()
-        if twin.keeps_tasks() and not self.keeps_tasks():
+        # If the others say that they are ready, a silent node is replaced as the one broken node.
+        is_misled = beyond_help == FAILED_MIDWAY and self.server.early
+        if twin.keeps_tasks() and not (self.keeps_tasks() or is_misled):
             yield "data", "data are lost that the day without a guard keeps"
         longer = self.watcher.down_seconds - twin.watcher.down_seconds - LONGER_SECONDS
-        if longer > 0 and not self._is_forced(longer):
+        if longer > 0 and not (beyond_help or self._is_forced(longer)):
             both = f"{self.watcher.down_seconds:.0f} s, and {twin.watcher.down_seconds:.0f} s"
             yield "longer", f"without a quorum for {both} without a guard"
         if twin.has_good_version() and not self.has_good_version():
@@ -209,14 +215,17 @@ class AttendedWorld(_Day):
             return ALL_SAY_YES
         return ALL_SAY_NO if self.server.wide and self.service.shape.pooled else ""
 
-    def _why_two_were_down(self) -> str:
-        """The quorum went at the moment of a failure that the whole cluster would have borne."""
-        shape, tolerance = self.service.shape, self.size - quorum(self.size)
-        if not (self.server and shape.pooled and shape.stops_first and self.watcher.lost_at):
+    def _why_lost_for_good(self) -> str:
+        """Declared nodes without volumes never regain a quorum. So it counts what ended that: a
+        failure of the old version, or ECS's stop of a new node that could not say that it was
+        ready."""
+        lost_at = self.watcher.lost_at
+        if not (self.server and self.service.shape.pooled and lost_at):
             return ""
-        sick = (one for one in self.schedule if one.kind in (HANG, CUT) and one.which <= tolerance)
-        struck = any(one.at and abs(BEGAN + one.at - self.watcher.lost_at) < 1 for one in sick)
-        return DURING_A_RESTART if struck else ""
+        sick = (BEGAN + one.at for one in self.schedule if one.kind in (HANG, CUT) and one.at)
+        if any(0 <= lost_at - at < _STOPS_SECONDS for at in sick):
+            return FAILED_MIDWAY
+        return ALL_SAY_NO if self.server.wide and self.watcher.excuse == UNLOCKED else ""
 
     def _is_forced(self, seconds: float) -> bool:
         """Whether an exception of docs/guarantees.md explains so many seconds more."""

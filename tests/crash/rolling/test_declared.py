@@ -12,7 +12,7 @@ from quorumshift.guard.reconciler import Reconciler
 from tests.crash.campaign import run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling import world
-from tests.crash.rolling.attended import ALL_SAY_YES, ATTENDED, ATTENDED_DECLARED, DURING_A_RESTART
+from tests.crash.rolling.attended import ALL_SAY_YES, ATTENDED, ATTENDED_DECLARED, FAILED_MIDWAY
 from tests.crash.rolling.declared import DECLARATION
 from tests.crash.rolling.scheduler import BAD, POOLS
 from tests.crash.rolling.test_rolling import ends
@@ -158,6 +158,7 @@ def test_a_no_about_the_whole_cluster_keeps_no_bad_node(shape, bad):
         ("pool-beside", "hang@0#2 checks@0", 5),
         ("pool-beside,lone", "hang@0#1 bad:check@0", 3),
         ("pool-beside,lone", "late@60 hang@0#1 bad:alarm@0", 3),
+        ("pool,early", "bad:joins@0", 3),
         ("pool-beside", "hang@100#1 bad:voter@0+180", 3),
         ("pool", "hang@174.5#1 checks@0 stop:deploy@344.7#2", 3),
     ],
@@ -169,7 +170,7 @@ def test_a_sick_day_is_no_worse_than_without_a_guard(how, faults, size):
 
 @pytest.mark.parametrize(
     ("how", "faults", "why"),
-    [("pool,wide", "hang@361.5#1", DURING_A_RESTART), ("static,early", "cut@0#3", ALL_SAY_YES)],
+    [("pool,wide", "hang@361.5#1", FAILED_MIDWAY), ("static,early", "cut@0#3", ALL_SAY_YES)],
 )
 def test_a_day_that_is_beyond_help_loses_no_data_by_our_advice(how, faults, why):
     ran = run(read(faults, world.KINDS), engine=f"rolling:{how},declared,outside{ATTENDED}")
