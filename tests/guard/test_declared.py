@@ -334,6 +334,13 @@ def test_a_silent_node_that_was_unlocked_and_has_stayed_is_not_taken_for_a_start
     assert ("`quorumshift replace 2`" in next_step(seen, STATIC)) is replaces
 
 
+@pytest.mark.parametrize(("fields", "locks"), [({}, False), (test_decision.RESTORING, True)])
+def test_the_last_node_of_a_way_back_is_locked_although_it_is_not_ready(fields, locks):
+    keys = {**ECHO, "n2": STARTS | {"colour": Colour.GREEN}, **CLUSTER}
+    found = decided(test_decision.ALL, three(**fields), **keys)
+    assert (test_decision.step(found) == "lock n2") is locks
+
+
 def test_the_rules_choice_goes_before_a_rescue():
     text, memory = "good0 | new1 > good2 | new1:sick > good2", {"down_since": 900.0}
     found = decided(text, turned(), memory=memory, n1=DOWN, n2=DOWN, **CLUSTER)

@@ -335,9 +335,15 @@ class _Decider:
         compared = poll.memory.copies
         odd = compared.odd if compared else ()
         proving = [str(node.task) for node in self._proving(record)] if record else []
-        managed, skips = self.limits.managed, self.skips
         move = next_move(
-            seen.facts, each, gate, managed=managed, odd=odd, proving=proving, skips=skips
+            seen.facts,
+            each,
+            gate,
+            managed=self.limits.managed,
+            odd=odd,
+            proving=proving,
+            skips=self.skips,
+            restores=bool(record and record.restores),
         )
         if not move.shared and self._is_second_release(move):
             move = Move(

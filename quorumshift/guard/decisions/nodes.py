@@ -82,11 +82,13 @@ def next_move(
     odd: Collection[str] = (),
     proving: Collection[str] = (),
     skips: Collection[Rule] = (),
+    restores: bool = False,
 ) -> Move:
     """Return what to do now. ``managed``: we change the members. ``odd``: the Raft ids whose copy a
     majority has outvoted. ``proving``: the tasks of a version before the end of its bake.
-    ``skips``: the rules that hold no node. Never raises."""
-    cluster = _Cluster(facts, services, gate, managed, odd, proving, skips)
+    ``skips``: the rules that hold no node. ``restores``: the new tasks have the version from
+    before. Never raises."""
+    cluster = _Cluster(facts, services, gate, managed, odd, proving, skips, restores)
     return replace(cluster.move(), due=cluster.due_nodes())
 
 
@@ -124,11 +126,13 @@ class _Cluster:
         odd: Collection[str],
         proving: Collection[str],
         skips: Collection[Rule],
+        restores: bool,
     ) -> None:
         self.facts, self.services, self.gate, self.managed = facts, services, gate, managed
         self.seen = seen = facts.observation
         self.odd, self.alarmed, self.proving = odd, damaged_members(seen), proving
         self.skips, self.unlocked = skips, {task for one in services for task in one.unlocked}
+        self.restores = restores
         self.known = facts.known and not seen.unsupported
         self.automatic = managed and facts.capabilities.automatic_promotion
         self.homes = {task: service for service in services for task in service.tasks}
@@ -397,8 +401,10 @@ class _Cluster:
 
     def _away(self, but: Node | None) -> Node | None:
         """The declared node that a deployment has taken down, until it is ready. If there are
-        several, nobody can tell, and each may have data."""
-        deploys = any(n.colour is Colour.GREEN or not self._is_current(n) for n in self.tasks)
+        several, nobody can tell, and each may have data. The last node of a way back is none:
+        nothing would replace it, and the others' no would pass for an echo for ever."""
+        judged = not self.restores and any(node.colour is Colour.GREEN for node in self.tasks)
+        deploys = judged or not all(map(self._is_current, self.tasks))
         if not (self.seen.declared and deploys and len(self.tasks) >= self.seen.desired):
             return None
         down = (node for node in self.tasks if node not in self.healthy and node is not but)

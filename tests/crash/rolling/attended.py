@@ -18,7 +18,7 @@ from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE
 from tests.crash.rolling.judges import UNLOCKED, RollingWatcher
 from tests.crash.rolling.operator import Operator
-from tests.crash.rolling.scheduler import BAD
+from tests.crash.rolling.scheduler import BAD, NEVER_JOINS
 from tests.crash.rolling.world import (
     CUT,
     DECLARED_ENGINES,
@@ -208,12 +208,13 @@ class AttendedWorld(_Day):
                 yield "undeployed", "a good version is deployed only without a guard"
 
     def _why_nobody_can_tell(self) -> str:
-        """A node is cut off, and answers just as the sound ones do."""
-        if not (self.server and any(one.cut for one in self.cluster.voters())):
-            return ""
-        if self.server.early:
-            return ALL_SAY_YES
-        return ALL_SAY_NO if self.server.wide and self.service.shape.pooled else ""
+        """A node is cut off or has never joined, and answers just as the sound ones do."""
+        is_cut = any(one.cut for one in self.cluster.voters())
+        if self.server and self.server.early:
+            lying = sum(self.service.flaw_of(t.set) == NEVER_JOINS for t in self.service.tasks)
+            return ALL_SAY_YES if is_cut or lying >= quorum(self.size) else ""
+        is_echo = is_cut and self.server and self.server.wide and self.service.shape.pooled
+        return ALL_SAY_NO if is_echo else ""
 
     def _why_lost_for_good(self) -> str:
         """Declared nodes without volumes never regain a quorum. So it counts what ended that: a

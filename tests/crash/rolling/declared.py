@@ -55,9 +55,9 @@ class Server:
         replicated = self.drained is None or self.drained >= {*world.service.tasks}
         report = reports.get(address)
         ready = address in whole and bool(report) and report.leader is not None
-        alone = self.lone and not report
+        alone, lacks = self.lone and not report, len(whole) < min(world.size, world.service.desired)
         return {
-            "ready": self.early or alone or (ready and not (self.wide and len(whole) < world.size)),
+            "ready": self.early or alone or (ready and not (self.wide and lacks)),
             "members": 1 if alone else world.size,
             "spare": replicated and len(whole - {address}) >= quorum(len(world.cluster.voters())),
             "leads": bool(report) and report.leader == report.raft_id,

@@ -52,13 +52,14 @@ class Shape:
     """Whether the server also drops a dead member by itself, as OpenSearch does."""
 
     def percent(self, size: int) -> tuple[int, int]:
-        """A pool has room for exactly one task less or more."""
+        """A pool has room for exactly one task less or more, and for one more also after a
+        scale-in."""
         if not self.pooled:
             return self.least, self.most
         return (
             (100 - math.ceil(100 / size), 100)
             if self.stops_first
-            else (100, 100 + math.ceil(100 / size))
+            else (100, 100 + math.ceil(100 / (size - 1)))
         )
 
     @property

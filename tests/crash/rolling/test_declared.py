@@ -159,6 +159,8 @@ def test_a_no_about_the_whole_cluster_keeps_no_bad_node(shape, bad):
         ("pool-beside,lone", "hang@0#1 bad:check@0", 3),
         ("pool-beside,lone", "late@60 hang@0#1 bad:alarm@0", 3),
         ("pool,early", "bad:joins@0", 3),
+        ("static,lone", "cut@225.5#4 stop:deploy@309.6#4", 5),
+        ("pool-beside,wide", "scaleIn@374.2#1", 5),
         ("pool-beside", "hang@100#1 bad:voter@0+180", 3),
         ("pool", "hang@174.5#1 checks@0 stop:deploy@344.7#2", 3),
     ],
