@@ -17,7 +17,7 @@ from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE
 from tests.crash.rolling.judges import UNLOCKED, RollingWatcher
-from tests.crash.rolling.operator import Operator
+from tests.crash.rolling.operator import REACTS_SECONDS, Operator
 from tests.crash.rolling.scheduler import BAD, NEVER_JOINS
 from tests.crash.rolling.world import (
     CUT,
@@ -56,6 +56,7 @@ SPOKEN_AGAINST = "an alarm, a person or a failure of a new node spoke against th
 OLD_VERSION_FAILED = "the version from before failed after a rollback had kept it"
 ALL_SAY_NO = "every node answered no, and its data would have ended with its task"
 ALL_SAY_YES = "a broken node answered that it was ready, and the server could spare none"
+GUESSED = "every node answered no, so the first unlock was a guess"
 FAILED_MIDWAY = "the old version failed midway, and had no volumes"
 _AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deployment")
 _LONGEST_OUTAGE = 1800.0
@@ -235,7 +236,13 @@ class AttendedWorld(_Day):
             self._forced = NO_AWS if outages else NO_EVENTS
         elif self._has_failed_after_rollback():
             self._forced = OLD_VERSION_FAILED
+        elif self.server and seconds <= 2 * REACTS_SECONDS * self._unlocks_in_vain():
+            self._forced = GUESSED
         return bool(self._forced)
+
+    def _unlocks_in_vain(self) -> int:
+        """Each costs the operator two commands."""
+        return sum(one.startswith("unlock") for one in self.operator.typed) - 1
 
     def _has_failed_after_rollback(self) -> bool:
         """Whether the first version fell sick when it had been kept against a new one."""

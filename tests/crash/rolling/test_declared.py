@@ -12,7 +12,13 @@ from quorumshift.guard.reconciler import Reconciler
 from tests.crash.campaign import run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling import world
-from tests.crash.rolling.attended import ALL_SAY_YES, ATTENDED, ATTENDED_DECLARED, FAILED_MIDWAY
+from tests.crash.rolling.attended import (
+    ALL_SAY_YES,
+    ATTENDED,
+    ATTENDED_DECLARED,
+    FAILED_MIDWAY,
+    GUESSED,
+)
 from tests.crash.rolling.declared import DECLARATION
 from tests.crash.rolling.scheduler import BAD, POOLS
 from tests.crash.rolling.test_rolling import ends
@@ -159,7 +165,6 @@ def test_a_no_about_the_whole_cluster_keeps_no_bad_node(shape, bad):
         ("pool-beside,lone", "hang@0#1 bad:check@0", 3),
         ("pool-beside,lone", "late@60 hang@0#1 bad:alarm@0", 3),
         ("pool,early", "bad:joins@0", 3),
-        ("static,lone", "cut@225.5#4 stop:deploy@309.6#4", 5),
         ("pool-beside,wide", "scaleIn@374.2#1", 5),
         ("pool-beside", "hang@100#1 bad:voter@0+180", 3),
         ("pool", "hang@174.5#1 checks@0 stop:deploy@344.7#2", 3),
@@ -177,6 +182,12 @@ def test_a_sick_day_is_no_worse_than_without_a_guard(how, faults, size):
 def test_a_day_that_is_beyond_help_loses_no_data_by_our_advice(how, faults, why):
     ran = run(read(faults, world.KINDS), engine=f"rolling:{how},declared,outside{ATTENDED}")
     assert (ran.wrong, ran.forced) == ((), why)
+
+
+def test_an_outage_that_outlasts_a_way_back_is_not_taken_for_an_echo():
+    faults = read("cut@225.5#4 stop:deploy@309.6#4", world.KINDS)
+    ran = run(faults, 5, engine=f"rolling:{OUTSIDE},lone{ATTENDED}")
+    assert (ran.wrong, ran.forced) == ((), GUESSED)
 
 
 def test_a_lasting_no_of_spare_is_reported_and_counts_not_against_the_version(cluster):
