@@ -324,14 +324,16 @@ def test_a_task_that_ends_between_two_reads_breaks_no_advice():
 
 
 @pytest.mark.parametrize(
-    ("tasks", "replaces"), [({"s0": ("2",)}, True), ({"s0": ("1",)}, False), ({}, False)]
+    ("tasks", "replaces"), [({"s0": ("1",)}, True), ({"s0": ("2",)}, False), ({}, False)]
 )
 def test_a_silent_node_that_was_unlocked_and_has_stayed_is_not_taken_for_a_starting_one(
     tasks, replaces
 ):
-    seen = observation(STEADY, n0=NO, n1=NO, n2=DOWN | UNLOCKED, **CLUSTER)
+    """An unlock stores the start of a task's id."""
+    keys = {f"n{n}": NO for n in range(12)} | {"n12": DOWN | UNLOCKED}
+    seen = observation("good0 " * 13, **keys, **CLUSTER)
     seen = replace(seen, state=replace(seen.state, unlock=Unlock(0, 1, tasks)))
-    assert ("`quorumshift replace 2`" in next_step(seen, STATIC)) is replaces
+    assert ("`quorumshift replace 12`" in next_step(seen, STATIC)) is replaces
 
 
 @pytest.mark.parametrize(("fields", "locks"), [({}, False), (test_decision.RESTORING, True)])
