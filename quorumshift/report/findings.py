@@ -83,7 +83,7 @@ def _all(document: Document) -> Iterator[Finding]:
     yield Finding("error", "unseen", unseen and f"AWS could not be asked: {unseen}")
     yield from _meaning(table(table(document, "observation"), "meaning"))
     yield from _undone(document)
-    yield from _outcome(table(document, "outcome"))
+    yield from _outcome(document)
 
 
 def _prepared(document: Document) -> Iterator[Finding]:
@@ -106,7 +106,7 @@ def _prepared(document: Document) -> Iterator[Finding]:
         yield Finding("revision", f"warning {text}", f"CAUTION: {text}")
     verification = table(document, "verification")
     data = {"decision": verification.get("decision")}
-    yield Finding("raft", "verification", sentence(verification), data)
+    yield Finding("raft", "verification", view_of(document).first_verdict(verification), data)
     deployment = table(document, "deployment")
     if deployment.get("id"):
         how = "created by an earlier try" if deployment.get("adopted") else "created"
@@ -189,7 +189,9 @@ def _undone(document: Document) -> Iterator[Finding]:
     yield Finding("rollback", "rollback", str(rollback.get("reason") or ""), data)
 
 
-def _outcome(outcome: Document) -> Iterator[Finding]:
+def _outcome(document: Document) -> Iterator[Finding]:
+    outcome = table(document, "outcome")
     cluster = table(outcome, "cluster")
-    yield Finding("raft", "cluster after", sentence(cluster), dict(cluster))
+    text = view_of(document).named(sentence(cluster))
+    yield Finding("raft", "cluster after", text, dict(cluster))
     yield Finding("outcome", "outcome", str(outcome.get("cause") or ""))

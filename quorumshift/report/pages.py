@@ -58,10 +58,7 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
     due = from_json(DuePlan, found["due"]).text if found.get("due") else ""
     rows = [
         ("service", "" if len({row.service for row in nodes} - {""}) > 1 else found["service"]),
-        (
-            "deploys" if "hold" in found and found["deployment"] else "revision",
-            _revision(found["serving"]),
-        ),
+        ("revision", _revision(found["serving"])),
         *(_of_rolling(found) if "hold" in found else _of_blue_green(found)),
         ("approval", _approval(found["deployment"] or {})),
         ("traffic", _traffic(found["deployment"])),

@@ -11,7 +11,7 @@ from quorumshift.domain.deployment.approval import HOOK_MINUTES, Pause
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.report.nodes import Nodes
-from quorumshift.report.reading import Document, approval, short, stages, traffic
+from quorumshift.report.reading import Document, approval, sentence, short, stages, traffic
 from quorumshift.states import STATES
 
 
@@ -65,6 +65,10 @@ class View:
     def named(self, text: str) -> str:
         """A sentence with the nodes' names in place of their addresses, if they have any."""
         return text
+
+    def first_verdict(self, verdict: Document) -> str:
+        """The reasons of the verdict on the cluster before the deployment."""
+        return sentence(verdict)
 
     def failed_task(self, arn: str) -> dict[str, str]:
         """What is known of a task that has stopped: its ``node`` and its ``revision``."""

@@ -80,6 +80,11 @@ class GuardView(View):
             text, {at: str(table(self._labels, at).get("name", at)) for at in self._labels}
         )
 
+    def first_verdict(self, verdict: Document) -> str:
+        """No poll has named the nodes yet."""
+        leader = str(table(verdict, "evidence").get("leader") or "")
+        return named(super().first_verdict(verdict), {leader: "one leader"})
+
     def failed_task(self, arn: str) -> dict[str, str]:
         label = table(self._labels, arn)
         known = {"node": label.get("name"), "revision": label.get("revision")}

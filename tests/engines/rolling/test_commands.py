@@ -156,6 +156,8 @@ def test_every_command_says_that_it_is_held_and_what_to_do(held, shape):
         assert "an alarm fired: sample-5xx" in said
         assert ways in said
     assert "the votes stay locked" in at.message("held")
+    serving = at.json(0, "status")["serving"]["taskDefinition"].rpartition("/")[2]
+    assert f" revision {serving}, " in at.run(0, "status")
     assert "Held sample:12" in at.run(0, "history")
     assert "what `quorumshift resume` would do" in at.run(0, "plan")
     assert at.json(0, "status")["hold"]["before"].endswith("sample:11")

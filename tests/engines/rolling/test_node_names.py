@@ -121,6 +121,15 @@ def test_every_view_blames_the_node_that_has_crashed(tmp_path):
         assert not re.search(r"Node \d|\b[bgx]\d\b", f"{watched} {message} {at.run(0, 'history')}")
 
 
+@pytest.mark.parametrize("shape", ["static", "double"])
+@pytest.mark.parametrize(("faults", "code"), [("", 0), ("bad:voter@0+120", 3)])
+def test_the_timeline_calls_no_node_by_its_address(shape, faults, code, tmp_path):
+    with terminal(shape, tmp_path, faults) as at:
+        watched = at.run(code, f"deploy --image sha256:{'a' * 64} --yes")
+        assert len(re.findall(r"voters are healthy under", watched)) >= 2
+        assert re.findall(r".{40}(?<!arn:)\b10\.\d+\.\d+\.\d+", watched) == []
+
+
 def test_in_a_report_a_task_at_a_used_address_gets_a_number_of_its_own():
     names, numbers = None, []
     for task in ("first", "first", None, "second", "second"):
