@@ -277,7 +277,10 @@ def test_a_new_voter_may_be_unhealthy_for_a_minute():
 
 def test_its_bake_may_begin_again_once():
     found = [fault(poll({"bake": Bake(NEW, 1.0, setbacks=n)})) for n in (1, 2)]
-    assert [one.partition(":")[0] for one in found] == ["", "VoterUnhealthy"]
+    said = "was unhealthy, or lost the leadership, twice during its bake"
+    assert found == ["", f"VoterUnhealthy: the new voter n2 {said}"]
+    gone = fault(poll({"bake": Bake("ended", 1.0, setbacks=2)}))
+    assert gone == f"VoterUnhealthy: the first new voter {said}"
 
 
 def test_a_new_alarm_of_the_cluster_and_three_elections_endanger_it():

@@ -18,6 +18,8 @@ from tests.rehearsal.test_rehearsal import COMMAND
 
 ROLLING = ["--engine", "rolling", "--service", "etcd", "--rate", "20"]
 PER_NODE, OUTSIDE = "--shape service-per-node", "--deployed-by outside"
+CRASHES = "twice during its bake|after it had got its vote|new tasks stopped"
+"""The launcher restarts etcd a few times before its task stops. A poll may see either first."""
 
 
 def rehearse(arguments):
@@ -36,7 +38,7 @@ def rehearse(arguments):
         (f"{PER_NODE} --fault bad-image", 3, "1", "new tasks stopped"),
         (f"{PER_NODE} {OUTSIDE} --fault bad-image", 1, "1", "held"),
         (f"{OUTSIDE} --fault stop", 3, "1", "stopped"),
-        ("--fault late-crash", 3, "1", "after it had got its vote|new tasks stopped"),
+        ("--fault late-crash", 3, "1", CRASHES),
         (f"{PER_NODE} --fault hang", 3, "1", "was unhealthy|new tasks stopped"),
         (f"{PER_NODE} --fault twins", 1, "1", "twin"),
         ("--fault alarm", 3, "1", "sample-errors"),

@@ -235,7 +235,10 @@ def _misbehaviour(poll: Poll, seen: Observation, record: Record) -> Iterator[Dep
             cause = f"the new {facts.observation.noun} {node.address} was unhealthy for"
             yield fault("VoterUnhealthy", f"{cause} {trouble.seconds:.0f} s: it {why}", _READ_LOG)
     if memory.bake and memory.bake.setbacks >= MOST_SETBACKS:
-        cause = "the first new voter was unhealthy, or lost the leadership, twice during its bake"
+        baking = (one.address for one in facts.observation.nodes if one.task == memory.bake.task)
+        at = next(baking, "")
+        who = f"the new {facts.observation.noun} {at}" if at else "the first new voter"
+        cause = f"{who} was unhealthy, or lost the leadership, twice during its bake"
         yield fault("VoterUnhealthy", cause, _READ_LOG)
     earlier = memory.earlier_alarms
     if earlier is not None and (raised := {*_cluster_alarms(facts)} - {*earlier}):
