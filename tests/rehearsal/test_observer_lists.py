@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from quorumshift_rehearsal.observer.stock import StockGateway
 from quorumshift_rehearsal.observer.watch import Watch
 from quorumshift_rehearsal.stock.base import ListedMember, NodeView, StockServer
@@ -42,3 +44,23 @@ def test_the_last_answer_of_a_removed_node_does_not_count_during_an_election(tmp
         return [one.raft_id for one in watch.members]
 
     assert asyncio.run(watched()) == ["1", "2", "4"]
+
+
+@pytest.mark.parametrize("answer", [True, False])
+def test_voters_that_join_together_are_asked_before_they_count_as_down(answer, tmp_path):
+    (tmp_path / "instances.json").write_text('{"instances": [{"address": "10.0.0.1"}]}')
+    server = Scripted()
+
+    async def watched():
+        watch = Watch(StockGateway(server, tmp_path), tmp_path)
+        server.serve("1", 1, 2)
+        await watch._sample(30)
+        await watch._sample(30)
+        server.serve("1", 1, 2, 3, 4)
+        if not answer:
+            del server.views["10.0.0.3"], server.views["10.0.0.4"]
+        watch._listed_at = 0
+        await watch._sample(30)
+        return len(watch.members), watch.snapshot().has_quorum
+
+    assert asyncio.run(watched()) == (4, answer)

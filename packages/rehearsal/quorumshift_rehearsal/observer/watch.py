@@ -147,6 +147,7 @@ class Watch:
             await poller.close()
 
     async def _sample(self, timeout: float) -> None:
+        before = {member.address for member in self.members}
         questions = [self._poller(address).ask() for address in self._addresses()]
         if questions:
             await asyncio.wait(questions, timeout=timeout)
@@ -156,6 +157,10 @@ class Watch:
         if sample.leader is None or sample.leader != self.record.leader:
             # Something has changed; was it the configuration, too?
             await self._list()
+            sample = self._now()
+        joined = {member.address for member in self.members} - before
+        if joined and not sample.has_quorum:  # they have not been asked since they joined
+            await asyncio.wait([self._poller(address).ask() for address in joined])
             sample = self._now()
         self._blind = 0.0
         self.record.add(sample)
