@@ -147,6 +147,22 @@ def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_obse
     assert of_version(before, 60.0, n2=DOWN) == {"troubles": {NEW: Trouble(15.0, 3, 1000.0)}}
 
 
+@pytest.mark.parametrize(
+    ("keys", "observations"),
+    [
+        ({"n0": DOWN}, 0),
+        ({"n1": says(term=8)}, 0),
+        ({"n2": says(term=8)}, 1),
+        ({"n0": DOWN, "n2": DOWN}, 1),
+        ({"n0": DOWN, "n2": says(complaint="is sealed")}, 1),
+        ({"n2": says(leader=None)}, 1),
+    ],
+    ids=["old leader dies", "another stands", "it stands", "silent", "complains", "follows none"],
+)
+def test_an_election_that_another_node_has_caused_sets_no_bake_back(keys, observations):
+    assert of_version(MISSED, **keys) == {"troubles": {NEW: Trouble(2.0, observations, 1000.0)}}
+
+
 def test_but_not_before_its_vote_nor_while_no_node_answers():
     assert of_version() == of_version(n1=DOWN) == of_version(**NOBODY) == {}
     assert of_version({"voted": {}}, n2=DOWN) == of_version({"targets": {}}, n2=DOWN) == {}

@@ -148,7 +148,8 @@ class Bake:
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """For how many ``seconds`` a new voter was seen unhealthy again, the last time ``at``."""
+    """For how many ``seconds`` a new voter was seen unhealthy again, the last time ``at``.
+    ``observations``: those in which the trouble was its own, and not another node's election."""
 
     seconds: float = 0.0
     observations: int = 0

@@ -140,9 +140,11 @@ def remember_version(memory: Memory, seen: Observation, record: Record, gap: flo
         troubles = {task: one for task, one in troubles.items() if task not in answering}
     unwell = (str(node.task) for node in asked if node not in facts.health.healthy)
     missed = tuple(task for task in unwell if task in memory.voted)
+    bystanders = {node.task for node in asked if _only_lacks_a_leader(node, facts)}
     for task in {*missed} & {*memory.missed}:  # one alone may be a reply that only we have missed
         was = troubles.get(task, Trouble())
-        troubles[task] = Trouble(was.seconds + min(gap, _LONGEST_GAP), was.observations + 1, now)
+        own = was.observations + (task not in bystanders)
+        troubles[task] = Trouble(was.seconds + min(gap, _LONGEST_GAP), own, now)
     earlier = memory.earlier_alarms
     innocent = _has_no_member(new, memory)
     if facts.known and earlier is None:
@@ -153,6 +155,14 @@ def remember_version(memory: Memory, seen: Observation, record: Record, gap: flo
     return memory.having(
         troubles=troubles, missed=missed, earlier_alarms=earlier, elections=elections
     )
+
+
+def _only_lacks_a_leader(node: Node, facts: Facts) -> bool:
+    """Whether the whole cluster has none, and this node is not the one that raises the term."""
+    if not facts.health.why_leaderless or not node.report or node.report.complaint:
+        return False
+    others = (one.report for one in facts.observation.voters if one is not node and one.report)
+    return any(one.term >= node.report.term for one in others)
 
 
 def _one_is_away(facts: Facts) -> bool:
