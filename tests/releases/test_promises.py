@@ -81,7 +81,8 @@ def test_its_files_load_with_every_value(file):
     tables.pop("format", None)
     tables.get("database", {}).pop("ca_file", None)  # it becomes absolute
     for key, value in tables.get("raft", {}).pop("declared", {}).items():
-        assert getattr(found.raft.options, key) == value
+        lines = "\n".join(value) if isinstance(value, list) else value
+        assert getattr(found.raft.options, key) == lines
     for table, values in tables.items():
         loaded = getattr(found, "given_names" if table == "names" else table)
         for key, value in values.items():
