@@ -152,12 +152,21 @@ def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_obse
     [
         ({"n0": DOWN}, 0),
         ({"n1": says(term=8)}, 0),
+        ({"n1": says(term=8), "n2": says(term=8)}, 0),
         ({"n2": says(term=8)}, 1),
         ({"n0": DOWN, "n2": DOWN}, 1),
         ({"n0": DOWN, "n2": says(complaint="is sealed")}, 1),
         ({"n2": says(leader=None)}, 1),
     ],
-    ids=["old leader dies", "another stands", "it stands", "silent", "complains", "follows none"],
+    ids=[
+        "old leader dies",
+        "another stands",
+        "it shares the new term",
+        "it stands",
+        "silent",
+        "complains",
+        "follows none",
+    ],
 )
 def test_an_election_that_another_node_has_caused_sets_no_bake_back(keys, observations):
     assert of_version(MISSED, **keys) == {"troubles": {NEW: Trouble(2.0, observations, 1000.0)}}
