@@ -62,3 +62,10 @@ def test_a_stop_in_the_middle_brings_everybody_back_to_blue(tmp_path: Path) -> N
     assert (code, result["outcome"], result["versionServed"]) == (3, "RolledBack", "1"), result
     assert result["quorum"]["lostSeconds"] == 0
     assert result["players"]["longestGapSeconds"] <= 1.0
+
+
+def test_a_stall_that_is_shorter_than_a_poll_on_aws_rolls_nothing_back() -> None:
+    command = [sys.executable, "-m", "tests.rehearsal.late_voter"]
+    result = json.loads(subprocess.check_output(command))
+    assert (result["outcome"], result["requests"]["failed"]) == ("Deployed", 0), result["cause"]
+    assert result["writes"]["longestStallMs"] > 4000

@@ -85,6 +85,7 @@ class EmbeddedAws:
         self.network = NetworkEngine([one for one in engines if isinstance(one, HasTasks)])
         self.iam = SimulatorEngine()
         self.lambdas = LambdaEngine(world, self.calls, self.network)
+        self.machines = StepFunctionsEngine(world, self.lambdas)
         self.builds = BuildsEngine(world)
         self.schedules = SchedulesEngine(world)
         self.events = EventsEngine(world)
@@ -93,7 +94,7 @@ class EmbeddedAws:
             self.network,
             self.iam,
             self.lambdas,
-            StepFunctionsEngine(world, self.lambdas),
+            self.machines,
             self.events,
             self.schedules,
             self.builds,

@@ -387,3 +387,38 @@ def test_data_from_before_the_release_never_count(world: World) -> None:
     assert not fires(time.time() // 1 - 30)
     assert fires(time.time() // 1 + 7200)
     alarm.close()
+
+
+@pytest.mark.parametrize(
+    ("minutes", "fires"),
+    [
+        pytest.param("." * 30 + "XXXX", False, id="a stall of four real seconds"),
+        pytest.param("." * 30 + "X" * 25, True, id="most of a real minute"),
+        pytest.param("XX", True, id="slow from the start"),
+        pytest.param("." * 30 + "   XX", True, id="slow in the group of a quick version"),
+    ],
+)
+def test_a_mean_response_time_is_no_stricter_than_in_real_minutes(world, minutes, fires):
+    cloudwatch, name = world.client("cloudwatch"), f"stall-{next(_numbers)}"
+    group = {"Dimensions": [{"Name": "TargetGroup", "Value": name}]}
+    cloudwatch.put_metric_alarm(
+        **group,
+        AlarmName=name,
+        Namespace=NAMESPACE,
+        MetricName="TargetResponseTime",
+        Statistic="Average",
+        Period=60,
+        EvaluationPeriods=2,
+        Threshold=1.0,
+        ComparisonOperator="GreaterThanThreshold",
+    )
+    first, data = 1_000_000 + 1_000 * next(_numbers), []
+    for bucket, sign in enumerate(minutes, first):
+        at = group | {"Timestamp": datetime.fromtimestamp((bucket + 0.5) * period(world), UTC)}
+        if seconds := {".": 0.01, "X": 3.0}.get(sign):
+            data.append({**at, "MetricName": "TargetResponseTime", "Value": seconds})
+            data.append({**at, "MetricName": "HealthyHostCount", "Value": 3})
+    cloudwatch.put_metric_data(Namespace=NAMESPACE, MetricData=data)
+    AlarmEngine(world).evaluate(first + len(minutes) - 1)
+    changes = [(one.data["alarm"], one.data["state"]) for one in world.events.all("alarm")]
+    assert ((name, ALARM) in changes) is fires

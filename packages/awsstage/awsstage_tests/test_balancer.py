@@ -9,13 +9,14 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import aiohttp
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from awsstage.elb.balancer import routing, state
+from awsstage.elb.balancer import groups, routing, state
 from awsstage.elb.balancer.framing import BadFraming, Chunked
 from awsstage.elb.balancer.heads import BadHead, read_request, read_response
 from awsstage.testing.balancer_rig import LISTENER, PORT, Rig, listen
@@ -289,6 +290,18 @@ def test_health_follows_the_thresholds(tmp_path: Path) -> None:
         )
 
     play(tmp_path, scenario, speed=240)
+
+
+@pytest.mark.parametrize(("verdict", "pause"), [(groups.TIMED_OUT, 300), (groups.REFUSED, 5)])
+def test_only_a_target_that_times_out_is_checked_at_the_real_interval(monkeypatch, verdict, pause):
+    target = mock.Mock(health=groups.HEALTHY, failures=0)
+    target.group.spec.health = state.HealthCheck("/health", 0, 300.0, 5.0, 2, 3, "200")
+    target.group.speed = 60
+    monkeypatch.setattr(groups, "ask", mock.AsyncMock(return_value=verdict))
+    monkeypatch.setattr(asyncio, "sleep", sleep := mock.AsyncMock(side_effect=InterruptedError))
+    with pytest.raises(InterruptedError):
+        asyncio.run(groups.watch(target))
+    assert sleep.call_args.args[0] == pytest.approx(pause, abs=5)
 
 
 def test_a_target_that_is_still_starting_is_not_unhealthy(tmp_path: Path) -> None:

@@ -25,6 +25,6 @@ def test_two_seconds_last(stall, share, ends_at):
 
 @pytest.mark.parametrize(("runnable", "share"), [(1, 1), (3, 1), (9, 0.25), (900, 0.1)])
 def test_two_processors_are_shared_by_all_but_the_reader(runnable, share, tmp_path, monkeypatch):
-    monkeypatch.setattr(os, "cpu_count", lambda: 2)
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 5})
     (file := tmp_path / "loadavg").write_text(f"0.20 0.18 0.12 {runnable}/980 11206\n")
     assert processor_share(file) == share

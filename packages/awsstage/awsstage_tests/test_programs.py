@@ -235,6 +235,22 @@ def test_a_health_command_runs_less_often_after_its_first_success(world):
     assert pauses == [0.5, 0.5, 3.0, 3.0]
 
 
+@pytest.mark.parametrize(("timeout", "after_the_failure"), [(0, 20), (600, 3.0)])
+def test_only_a_health_check_that_times_out_is_followed_by_the_real_interval(
+    world, timeout, after_the_failure
+):
+    given = {"command": ["CMD", "true"], "interval": 20, "timeout": timeout}
+    answers, pauses = iter([True, False, True]), []
+
+    def pause(seconds):
+        pauses.append(seconds)
+        return len(pauses) > 3
+
+    check = health.health_check(world, given, "127.0.0.9")
+    health.watch(check, pause, lambda healthy: None, lambda check: next(answers))
+    assert pauses == [0.5, 3.0, after_the_failure, 3.0]
+
+
 def test_localhost_in_a_health_command_s_url_is_the_task(world):
     command = ["CMD", "wget", "http://localhost:80/", "http://localhost.example/"]
     check = health.health_check(world, {"command": command}, "127.0.0.9")

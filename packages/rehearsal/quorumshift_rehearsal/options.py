@@ -54,6 +54,8 @@ _BAKE_MINUTES = 5
 """For a fault after the handover: without a bake time, ECS leaves no such moment."""
 _STOCK_STABILISATION = 2
 """Seconds. A sample is for trying things out, so it need not wait as long as in production."""
+_FULL_RATE = 200
+"""Requests a second from which on a sample has all its players."""
 _DATA = "/kv"
 """The path of every sample's data."""
 _AUTHORITY = "SNAKETRON_DB_CA"
@@ -63,8 +65,7 @@ _AUTHORITY = "SNAKETRON_DB_CA"
 @dataclass(frozen=True, slots=True)
 class Options:
     """What the command line asked for, checked. ``writes``: percent of the requests.
-    ``functions``: name and code of the team's own. ``command``: their own program.
-    ``free_processors``: from which ``rate`` was chosen; ``None``: it was given. ``shape``,
+    ``functions``: name and code of the team's own. ``command``: their own program. ``shape``,
     ``network``, ``bakes``, ``ec2`` (the network mode on instances): of a rolling deployment."""
 
     nodes: int
@@ -82,7 +83,6 @@ class Options:
     uncertain: tuple[tuple[str, str | bool], ...] = ()
     functions: tuple[tuple[str, Path], ...] = ()
     command: tuple[str, ...] = ()
-    free_processors: float | None = None
     shape: str | None = None
     network: Network = field(default_factory=Network)
     bakes: bool = True
@@ -258,11 +258,11 @@ class Options:
         return copy
 
     def crowd(self, sample: Sample) -> tuple[int, float]:
-        """How many players, and their commands a second. They are load too: where the rate was
-        lowered for this machine, so are they, unless their number is given."""
+        """How many players, and their commands a second. They are load too, so they follow the
+        rate, unless their number is given."""
         if self.players is not None:
             return self.players, PACE
-        share = 1.0 if self.free_processors is None else self.rate / sample.rate
+        share = min(1.0, self.rate / _FULL_RATE)
         return round(sample.players * share), PACE * share
 
     def check(self, sample: Sample) -> None:

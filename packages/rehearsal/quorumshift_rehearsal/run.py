@@ -43,6 +43,7 @@ from quorumshift_rehearsal.faults.injector import FaultInjector
 from quorumshift_rehearsal.faults.table import Action
 from quorumshift_rehearsal.folder import new_folder
 from quorumshift_rehearsal.instances import read_instances
+from quorumshift_rehearsal.late_voters import delay_for_late_voters
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.membership_events import report_membership
 from quorumshift_rehearsal.observer import Observer
@@ -210,6 +211,7 @@ class Rehearsal:
         alarms.hold()  # the first tasks start in real seconds, and each is one of AWS's minutes
         engines: list[Engine] = [balancer, self.ecs, CodeDeployEngine(world), alarms]
         aws = EmbeddedAws(world, engines)
+        aws.machines.delay = functools.partial(delay_for_late_voters, world, self.configuration)
         # Nothing deploys beside what is rehearsed, unless it is to. The periodic reconciler's
         # schedule runs.
         aws.schedules.hold(self.configuration.names.canary)
@@ -371,9 +373,6 @@ class Rehearsal:
             url, shown = f"http://{self._hosts[0]}:{service.port}", ", ".join(self._hosts)
         mix = f"GET {service.trial}" if protocol == GET else f"{options.writes} % of them writes"
         say("stage", f"load: {options.rate} requests/s to {shown}, {mix}")
-        if options.free_processors is not None:
-            fits = f"{options.nodes} nodes on {options.free_processors:.1f} free processors"
-            say("stage", f"that load suits {fits}; --rate sets another")
         first = next(iter(read_instances(instances).values()))
         how = {"protocol": protocol, "path": service.trial, "instances": instances, "first": first}
         how["overwrites"] = "no" if protocol == GET or self.program.server else "yes"
@@ -419,8 +418,9 @@ class Rehearsal:
         seen = self.observer.snapshot()
         voters = [m for m in seen.members if m.standing is RaftRole.VOTER and m.answering]
         up = len(voters) in (nodes, wanted) and any(m.is_leader for m in voters)
-        healthy = self.options.rolls or self._healthy(nodes)
-        return (up or not self.program.observed) and healthy and not self._founding()
+        if (self.program.observed and not up) or self._founding():
+            return False
+        return self.options.rolls or self._healthy(nodes)
 
     def _founding(self) -> bool:
         """Whether ECS itself still makes the service's first deployment."""

@@ -65,10 +65,10 @@ CONTRACTS = {
 class Sample:
     """A service. ``configuration``: how it is described. ``module``: what its tasks run, unless
     they run the launcher. ``ports``: of a task, besides those in its configuration. ``database``:
-    it registers its nodes in one. ``players``: how many keep a WebSocket open by default.
+    it registers its nodes in one. ``players``: how many keep a WebSocket open at full load.
     ``joins_itself``: the behaviour of an image, in the first contract, whose nodes join and vote by
     themselves. ``contracts``: its nodes speak one of :data:`CONTRACTS`. ``etcd``: its Raft is an
-    etcd inside. ``nodes``, ``rate``: its defaults. ``speed``: the highest default that suits it."""
+    etcd inside. ``nodes``: its default. ``speed``: the highest default that suits it."""
 
     name: str
     about: str
@@ -81,7 +81,6 @@ class Sample:
     contracts: bool
     etcd: bool = True
     nodes: int = 3
-    rate: int = 200
     speed: float = math.inf
     stock: bool = False
     """It is an unmodified server, of the package ``stock``."""
@@ -133,7 +132,6 @@ PYSYNCOBJ = replace(
     module="quorumshift_rehearsal.syncobj",
     etcd=False,
     nodes=5,
-    rate=50,  # its leader is one thread of Python
     speed=20.0,  # the handover takes real time, and must fit into CodeDeploy's hour
 )
 _STOCK = (
@@ -142,7 +140,6 @@ _STOCK = (
         name=name,
         about="from the PATH",
         etcd=False,
-        rate=50,
         speed=20.0,  # it starts and stops in real time, within ECS's limits
         stock=True,
     )

@@ -11,6 +11,7 @@ INSUFFICIENT_DATA.
 
 from __future__ import annotations
 
+import itertools
 import json
 import math
 import threading
@@ -47,6 +48,7 @@ _REPORT_BUSY_EVERY = 10.0
 BUSY_SECONDS = 0.02
 """Mean lateness of the balancer from which on its measures say nothing of a target. It is 1 to 5 ms
 on two cores that have nothing else to do, and 10 to 450 ms beside 24 busy processes."""
+_MEAN_RESPONSE_TIME = ("TargetResponseTime", "Average")
 _SCALING = ":scalingPolicy:"
 _PUT_METRIC_ALARM = (
     "self name namespace metric_name comparison_operator evaluation_periods period threshold"
@@ -145,6 +147,25 @@ class AlarmEngine:
         return result(query.expression, values)
 
     def _value(self, measure: Measure, minutes: range) -> float | None:
+        """Response times are real, so a stall of seconds fills whole scaled minutes. On AWS it is
+        a small part of one. So their mean counts only as far as that of a real period agrees."""
+        found = self._statistic(measure, minutes)
+        if found is None or (measure.metric, measure.statistic) != _MEAN_RESPONSE_TIME:
+            return found
+        return min(found, self._statistic(measure, self._real_period(measure, minutes)) or found)
+
+    def _real_period(self, measure: Measure, minutes: range) -> list[int]:
+        """The scaled minutes of an unscaled period that ends with these. It goes back no further
+        than the group has had targets, because earlier ones were of another deployment."""
+
+        def had_targets(minute: int) -> bool:
+            which = measure.namespace, "HealthyHostCount", measure.dimensions
+            return self._store.statistic(*which, [minute, minute - 1]) is not None
+
+        first = minutes.stop - round(len(minutes) * self.world.speed)
+        return [*minutes, *itertools.takewhile(had_targets, reversed(range(first, minutes.start)))]
+
+    def _statistic(self, measure: Measure, minutes: Sequence[int]) -> float | None:
         counted = (minute for minute in minutes if minute >= self._first)
         statistic = self._store.statistic(
             measure.namespace, measure.metric, measure.dimensions, counted

@@ -11,11 +11,9 @@ import threading
 from collections.abc import Mapping
 from typing import Any
 
-import botocore.exceptions
-
 from awsstage.codedeploy.errors import Interrupted, refuse
 from awsstage.codedeploy.models import Deployment
-from awsstage.core.world import World
+from awsstage.core.world import ACCOUNT, REGION, World
 
 EVERY = 0.3
 """Real seconds between two polls."""
@@ -49,32 +47,21 @@ def names(alarms: Mapping[str, Any]) -> list[str]:
     return [str(alarm["name"]) for alarm in alarms.get("alarms") or []]
 
 
-def trouble(world: World, alarms: Mapping[str, Any]) -> str | None:
+def trouble(alarms: Mapping[str, Any]) -> str | None:
     """What speaks against going on: alarms in ALARM, or (unless ``ignorePollAlarmFailure``) alarms
     that cannot be read."""
+    from moto.cloudwatch.models import cloudwatch_backends
+
     watched = names(alarms)
-    if not watched:
-        return None
-    try:
-        answer = world.client("cloudwatch").describe_alarms(
-            AlarmNames=watched, AlarmTypes=["MetricAlarm", "CompositeAlarm"]
-        )
-    except botocore.exceptions.BotoCoreError as error:
-        return _unread(alarms, f"The alarms could not be read ({type(error).__name__}).")
-    except botocore.exceptions.ClientError as error:
-        return _unread(alarms, f"The alarms could not be read ({error}).")
-    found = [*answer.get("MetricAlarms", []), *answer.get("CompositeAlarms", [])]
-    active = [alarm["AlarmName"] for alarm in found if alarm["StateValue"] == "ALARM"]
+    # From moto's records, because a call of the API would cost several milliseconds a poll.
+    known = dict(cloudwatch_backends[ACCOUNT][REGION].alarms)
+    active = {name for name in watched if name in known and known[name].state_value == "ALARM"}
     if active:
         return f"One or more alarms have been activated: {', '.join(sorted(active))}"
-    missing = sorted(set(watched) - {alarm["AlarmName"] for alarm in found})
-    if missing:
-        return _unread(alarms, f"There is no alarm {', '.join(missing)}.")
+    missing = sorted(set(watched) - known.keys())
+    if missing and not alarms.get("ignorePollAlarmFailure"):
+        return f"There is no alarm {', '.join(missing)}."
     return None
-
-
-def _unread(alarms: Mapping[str, Any], message: str) -> str | None:
-    return None if alarms.get("ignorePollAlarmFailure") else message
 
 
 class Watch:
@@ -93,7 +80,7 @@ class Watch:
         """Poll now, raising :class:`Interrupted` for an alarm that is active; then keep polling."""
         if not names(self._deployment.alarms):
             return
-        found = trouble(self._world, self._deployment.alarms)
+        found = trouble(self._deployment.alarms)
         if found is not None:
             raise self._interruption(found)
         self._thread.start()
@@ -104,7 +91,7 @@ class Watch:
 
     def _run(self) -> None:
         while not self._over.wait(EVERY) and not self._world.stopping.is_set():
-            found = trouble(self._world, self._deployment.alarms)
+            found = trouble(self._deployment.alarms)
             if found is not None and not self._over.is_set():
                 self._deployment.interrupt(self._interruption(found))
                 return

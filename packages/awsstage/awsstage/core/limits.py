@@ -19,9 +19,10 @@ _LEAST_SHARE = 0.1
 
 def processor_share(load: Path = Path("/proc/loadavg")) -> float:
     """Return how much of a processor each thread that wants one gets now, at most 1. The file's
-    fourth field begins with their number, which includes the reader (``man proc_loadavg``)."""
+    fourth field begins with their number, which includes the reader (``man proc_loadavg``).
+    They are taken to share the processors that this process may use."""
     others = int(load.read_text(encoding="ascii").split()[3].partition("/")[0]) - 1
-    processors = os.cpu_count() or 1
+    processors = len(os.sched_getaffinity(0))
     return max(_LEAST_SHARE, processors / max(processors, others))
 
 

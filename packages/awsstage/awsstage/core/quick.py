@@ -6,6 +6,7 @@ imports services that nothing here has a use for.
 
 from __future__ import annotations
 
+import atexit
 import functools
 import gc
 import json
@@ -61,6 +62,7 @@ def import_moto() -> None:
 
     A second call does nothing. The first is quickest before an engine has been imported."""
     gc.set_threshold(*_RARELY)
+    atexit.register(gc.freeze)  # or Python searches them for seconds before it exits
     read_models_once()
     _regions_without_models()
     _models_of_one_kind()

@@ -249,12 +249,12 @@ class TaskSet:
         return f"Task failed ELB health checks in (target-group {group})" if group else ""
 
     def poll_targets(self) -> None:
-        """Target health, not at every turn: it is a call."""
+        """Target health, not at every turn."""
         if time.monotonic() < self._looked + (0.5 if self.stability == STEADY else 0.15):
             return
         self._looked = time.monotonic()
         running = [task for task in self.present() if task.last_status == RUNNING]
-        groups = targets.states(self.world, self.balancers) if running else []
+        groups = targets.states(self.balancers) if running else []
         self._well = {
             task.address
             for task in running

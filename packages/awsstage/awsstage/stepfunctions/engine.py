@@ -16,6 +16,7 @@ import datetime
 import json
 import threading
 import uuid
+from collections.abc import Callable
 from typing import Any
 
 from awsstage.core.patching import expect, replace
@@ -39,6 +40,8 @@ class StepFunctionsEngine:
         self.lambdas = lambdas
         self.starting = threading.RLock()  # a rule may start another execution on the way
         self.ending = threading.Lock()
+        self.delay: Callable[[str, Any], float] = lambda _name, _input: 0.0
+        """A Task state's name and input → the real seconds that pass before it begins."""
 
     def install(self) -> None:
         """Make moto execute, and patch its interpreter."""
@@ -46,6 +49,7 @@ class StepFunctionsEngine:
 
         default_user_config["stepfunctions"] = {"execute_state_machine": True}
         _patch_time(self.world)
+        _patch_delay(self)
         _patch_tasks(self)
         _patch_starting(self)
         _patch_ending(self)
@@ -128,6 +132,17 @@ def _patch_time(world: World) -> None:
     replace(wait_function.WaitFunction, "_wait_interval", _wait_interval, "self env wait_seconds")
     expect(retrier_decl.RetrierDecl, "_eval_body", "self env")
     setattr(retrier_decl, "time", Clock)  # noqa: B010 # a module's name that is not for others
+
+
+def _patch_delay(engine: StepFunctionsEngine) -> None:
+    from moto.stepfunctions.parser.asl.component.state.exec.execute_state import ExecutionState
+
+    def _evaluate_with_timeout(self: Any, env: Any) -> None:
+        if seconds := engine.delay(self.name, env.states.get_input()):
+            env.program_state_event.wait(seconds)
+        evaluate(self, env)
+
+    evaluate = replace(ExecutionState, "_evaluate_with_timeout", _evaluate_with_timeout, "self env")
 
 
 def _patch_tasks(engine: StepFunctionsEngine) -> None:

@@ -14,7 +14,6 @@ from quorumshift.config import load
 from quorumshift_rehearsal import CODEDEPLOY, ENGINES, ROLLING
 from quorumshift_rehearsal.between.scenarios import Scenario, Trigger, parse_scenario
 from quorumshift_rehearsal.faults.table import Fault, parse_fault
-from quorumshift_rehearsal.processors import LEAST_RATE, carried_rate, free_processors
 from quorumshift_rehearsal.rolling.shapes import AWSVPC, DEPLOYERS, NETWORK_MODES, SHAPES
 from quorumshift_rehearsal.samples import CONTRACTS, SAMPLES, SNAKETRON, Contract, Sample, sample_of
 from quorumshift_rehearsal.service.node import EXTENDED
@@ -25,6 +24,9 @@ SPEED = (1.0, 120.0)
 PLAYERS = (0, 1000)
 CODEDEPLOY_TO_ECS = "codedeploy-to-ecs"
 DEFAULT_NODES = 3
+DEFAULT_RATE = 25
+"""Requests a second. One slow processor carries that, and the alarms still get some requests to
+green in each rehearsed minute."""
 DEFAULT_SPEED = 60.0
 
 
@@ -41,8 +43,7 @@ def add_scale_to(verb: Any) -> None:
         "--rate",
         type=rate,
         metavar="N",
-        help=f"requests a second, {RATE[0]} to {RATE[1]} (default: what the free processors carry "
-        f"with so many nodes, {LEAST_RATE} to {SNAKETRON.rate})",
+        help=f"requests a second, {RATE[0]} to {RATE[1]} (default {DEFAULT_RATE})",
     )
     verb.add_argument(
         "--writes",
@@ -113,8 +114,8 @@ def add_scale_to(verb: Any) -> None:
         "--players",
         type=players,
         metavar="N",
-        help=f"players who keep a WebSocket open, {PLAYERS[0]} to {PLAYERS[1]:,} (default "
-        f"{SNAKETRON.players} for SnakeTron, fewer if the default rate is lowered; "
+        help=f"players who keep a WebSocket open, {PLAYERS[0]} to {PLAYERS[1]:,} (default: "
+        f"three for every two requests a second, up to {SNAKETRON.players}, with SnakeTron; "
         "other samples have none)",
     )
 
@@ -250,12 +251,10 @@ def scale_of(
     the command says otherwise."""
     sample = SAMPLES.get(options.service) or _stock_sample(options) or SNAKETRON
     nodes = options.nodes or max(nodes, sample.nodes)
-    free = None if options.rate else free_processors()
     played = getattr(options, "between", None)
     return {
         "nodes": nodes,
-        "rate": options.rate if free is None else carried_rate(sample.rate, nodes, free),
-        "free_processors": free,
+        "rate": options.rate or DEFAULT_RATE,
         "writes": options.writes,
         "speed": options.speed or min(speed, sample.speed),
         "configuration": configuration_of(options),

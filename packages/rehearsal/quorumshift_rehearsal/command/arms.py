@@ -40,7 +40,6 @@ def compare(options: argparse.Namespace) -> int:
 
     results: dict[str, Result] = {}
     code = 0
-    options.rate = arguments.scale_of(options)["rate"]  # the same load for both
     ways = _ways(options)
     for number, way in enumerate(ways.values(), 1):
         what = f"{number} of {len(ways)}: {way.name}: {way.about}"

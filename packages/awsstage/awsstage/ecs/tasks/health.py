@@ -41,7 +41,8 @@ class CannotCheck(Exception):
 class HealthCheck:
     """Real seconds. ``start_period``: failures in it do not count until the first success. It
     begins when the process listens: until then, time passes that a container would not need.
-    ``command``: what is run, if no ``url`` is asked."""
+    ``command``: what is run, if no ``url`` is asked. ``unscaled_interval``: follows a timeout of a
+    healthy container, which so has as long to recover as on AWS."""
 
     url: str
     interval: float
@@ -49,6 +50,7 @@ class HealthCheck:
     retries: int
     start_period: float
     command: tuple[str, ...] = ()
+    unscaled_interval: float = 0.0
 
 
 def health_check(world: World, check: Mapping[str, Any], address: str) -> HealthCheck:
@@ -64,6 +66,7 @@ def health_check(world: World, check: Mapping[str, Any], address: str) -> Health
         retries=int(check.get("retries", 3)),
         start_period=max(world.real(granted), min(granted, LEAST_START_PERIOD)),
         command=command,
+        unscaled_interval=check.get("interval", 30),
     )
 
 
@@ -129,7 +132,8 @@ def watch(
     starting, succeeded = True, False
     failures = 0
     interval = check.interval
-    while not pause(interval):
+    is_late = False
+    while not pause(check.unscaled_interval if is_late else interval):
         now = time.monotonic()
         try:
             healthy = run(check)
@@ -137,6 +141,7 @@ def watch(
             if starting and now - began < REAL_START:
                 continue
             healthy = False
+        is_late = succeeded and not healthy and time.monotonic() - now >= check.timeout
         if starting:
             starting, began = False, now
         if healthy:

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from awsstage.core.world import World
+from awsstage.core.world import ACCOUNT, REGION, World
 
 LoadBalancers = Sequence[Mapping[str, Any]]
 """``loadBalancers`` of a service or task set: targetGroupArn, containerName, containerPort."""
@@ -48,14 +48,13 @@ def draining_seconds(world: World, balancers: LoadBalancers) -> float:
     return max(LEAST_DRAINING, world.real(max(delays))) if delays else 0.0
 
 
-def states(world: World, balancers: LoadBalancers) -> list[dict[str, str]]:
-    """For each target group: address → ``TargetHealth.State``."""
+def states(balancers: LoadBalancers) -> list[dict[str, str]]:
+    """For each target group: address → ``TargetHealth.State``. The scheduler asks several times a
+    second, so this goes past HTTP."""
+    from moto.elbv2.models import elbv2_backends
+
+    describe = elbv2_backends[ACCOUNT][REGION].describe_target_health
     return [
-        {
-            health["Target"]["Id"]: health["TargetHealth"]["State"]
-            for health in world.client("elbv2").describe_target_health(
-                TargetGroupArn=balancer["targetGroupArn"]
-            )["TargetHealthDescriptions"]
-        }
+        {health.instance_id: health.status for health in describe(balancer["targetGroupArn"], [])}
         for balancer in balancers
     ]

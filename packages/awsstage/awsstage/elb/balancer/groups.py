@@ -217,7 +217,8 @@ class TargetConnection(asyncio.Protocol):
 # pass one health check to be considered healthy") or `unhealthy` many fail in a row. The interval
 # is AWS's time and scaled. The timeout is not: the target that answers is a real process on a busy
 # machine. For the same reason a refused connection is no failure in a fresh target's first
-# :data:`REAL_START` seconds: its process is still starting.
+# :data:`REAL_START` seconds: its process is still starting. And after a healthy target has timed
+# out, the interval is real too, so that it has as long to recover as on AWS.
 
 
 SHORTEST_INTERVAL = 0.1
@@ -228,6 +229,7 @@ _ENOUGH = 65536
 
 Verdict = tuple[str, str, str]
 REFUSED: Verdict = "unhealthy", "Target.FailedHealthChecks", "Health checks failed"
+TIMED_OUT: Verdict = "unhealthy", "Target.Timeout", "Request timed out"
 
 
 async def watch(target: Target) -> None:
@@ -242,7 +244,8 @@ async def watch(target: Target) -> None:
         starting = target.health[0] == "initial" and began - born < REAL_START
         if verdict != REFUSED or not starting:
             note(target, verdict)
-        interval = max(check.interval / speed, SHORTEST_INTERVAL)
+        is_late = verdict == TIMED_OUT and target.health == HEALTHY
+        interval = check.interval if is_late else max(check.interval / speed, SHORTEST_INTERVAL)
         await asyncio.sleep(max(0.0, began + interval - loop.time()))
 
 
@@ -275,7 +278,7 @@ async def ask(spec: state.Target, check: state.HealthCheck, source: str, timeout
                 return HEALTHY
             status = await _get(spec.id, port, check.path, source)
     except TimeoutError:
-        return "unhealthy", "Target.Timeout", "Request timed out"
+        return TIMED_OUT
     except (OSError, ValueError):
         return REFUSED
     if matches(check.codes, status):

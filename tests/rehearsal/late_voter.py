@@ -1,0 +1,39 @@
+"""The default rehearsal, in which a healthy voter stalls for seconds while the traffic moves.
+
+It prints the result as JSON. A process of its own, because it has an embedded AWS.
+"""
+
+import signal
+import threading
+
+from quorumshift.cli.main import parser
+from quorumshift_rehearsal.command.arguments import scale_of
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.run import Rehearsal
+from quorumshift_rehearsal.views.outcome import as_json
+
+STALL_SECONDS = 6
+
+
+def stall_a_follower(rehearsal):
+    members = rehearsal.observer.snapshot().members
+    followers = {one.address for one in members if one.standing == "voter" and not one.is_leader}
+    task = next(one.arn for one in rehearsal.ecs.tasks() if one.address in followers)
+    rehearsal.ecs.kill(task, signal.SIGSTOP)
+    threading.Timer(STALL_SECONDS, rehearsal.ecs.kill, (task, signal.SIGCONT)).start()
+
+
+def main():
+    options = Options(**scale_of(parser().parse_args(["rehearse"])), fault=None)
+    with Rehearsal(options) as rehearsal:
+
+        def at_the_first_step(event):
+            if event.text == "AllowTraffic starts":
+                stall_a_follower(rehearsal)
+
+        rehearsal.world.events.listen(at_the_first_step)
+        print(as_json(rehearsal.run()))
+
+
+if __name__ == "__main__":
+    main()
