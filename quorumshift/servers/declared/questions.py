@@ -10,6 +10,8 @@ from typing import Any, NamedTuple
 from quorumshift.servers.mapping import PATH, PLACEHOLDER, POINTER, pick
 
 _UNLESS = " unless "
+_SEPARATORS = (r"\s+==?\s*", r"==?\s+", r"==(?=[25]\d\d(\s*\|\s*[25]\d\d)*$)")
+_QUOTED = r"\"[^\"]*\"|'[^']*'"
 _LONGEST_VALUE, _LONGEST_REASON = 40, 160
 _FORMS = 'must be like "/ready", "/ready = 204" or "/health#/status = green"'
 
@@ -34,13 +36,15 @@ class Question(NamedTuple):
         if _UNLESS in text:
             path, _, expression = text.partition(_UNLESS)
             return cls(_path(path.strip()), expression=_compiled(expression))
-        where, *wanted = re.split(r"\s+==?\s*|\s*==?\s+|==", text, maxsplit=1)
+        where, wanted = _split(text)
         path, mark, pointer = where.partition("#")
-        values = tuple(
-            filter(None, (one.strip().strip("\"'") for one in "".join(wanted).split("|")))
-        )
-        if re.search(r"\s[!<>~]|[!<>~]$", where) or any(re.search(", | or ", v) for v in values):
-            raise ValueError('can only list the values that mean yes, as in "= green | yellow"')
+        values = tuple(filter(None, (one.strip().strip("\"'") for one in wanted.split("|"))))
+        unquoted = re.sub(_QUOTED, "", wanted)
+        if re.search(r"\s[!<>~]|#.*[!<>~]$|[!<>]$", where) or re.search(", | or ", unquoted):
+            raise ValueError(
+                'can only list the values that mean yes, as in "= green | yellow"; quote a value '
+                "that has a comma"
+            )
         if not re.fullmatch(f"{PATH}({POINTER})?", PLACEHOLDER.sub("1", where)):
             raise ValueError(_FORMS)
         if mark and not values:
@@ -86,6 +90,17 @@ class Question(NamedTuple):
         wanted = [one.lower() for one in wanted] if isinstance(value, bool) else wanted
         shown = "no single value" if isinstance(value, dict | list) else word[:_LONGEST_VALUE]
         return word in wanted, f" with {self.pointer} = {shown}"
+
+
+def _split(text: str) -> tuple[str, str]:
+    """Split a question into where to look and the values. A query may hold ``==``, as a filter or
+    base64 does. So without a space that separates only before statuses, or after a pointer."""
+    for separator in _SEPARATORS:
+        if found := re.search(separator, text):
+            return text[: found.start()], text[found.end() :]
+    path, mark, rest = text.partition("#")
+    pointer, _, wanted = rest.partition("==")
+    return path + mark + pointer, wanted
 
 
 def _filled(text: str, own: Mapping[str, str]) -> str:

@@ -1,0 +1,24 @@
+"""Each spelling of a question that a release has taken keeps its meaning."""
+
+import pytest
+
+from quorumshift.servers.declared.questions import Question
+
+
+@pytest.mark.parametrize(
+    ("text", "path", "pointer", "values"),
+    [
+        ("/nodes?filter=state==down#/count = 0", "/nodes?filter=state==down", "#/count", ["0"]),
+        ("/nodes?filter=state==down#/count==0", "/nodes?filter=state==down", "#/count", ["0"]),
+        ("/nodes?filter=state==down", "/nodes?filter=state==down", "", ["200"]),
+        ("/ready?key=YQ==", "/ready?key=YQ==", "", ["200"]),
+        ("/ready?key=YQ== = 204", "/ready?key=YQ==", "", ["204"]),
+        ("/ready==200|204", "/ready", "", ["200", "204"]),
+        ("/ready/~", "/ready/~", "", ["200"]),
+        ("/state#/key = YQ== | Yg==", "/state", "#/key", ["YQ==", "Yg=="]),
+        ("/state#/status== green", "/state", "#/status", ["green"]),
+        ("/state#/status = 'up, serving' | idle", "/state", "#/status", ["up, serving", "idle"]),
+    ],
+)
+def test_a_question_is_split_where_its_values_begin(text, path, pointer, values):
+    assert Question.parse(text) == Question(path, pointer, tuple(values))
