@@ -25,7 +25,7 @@ from typing import Annotated, Any, TypedDict
 
 from quorumshift.doctor.checks import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
-from quorumshift.domain.data import aliases, key_of, to_json
+from quorumshift.domain.data import aliases, key_of, stored_fields, to_json
 from quorumshift.domain.deployment.progress import Deployment, HookResult, Traffic
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.messages.execution import ExecutionResult
@@ -115,8 +115,9 @@ def _object(kind: Any, defs: dict[str, Schema]) -> Schema:
     """Build the schema of a dataclass or a ``TypedDict``."""
     hints, said = typing.get_type_hints(kind, include_extras=True), _about_fields(kind)
     optional = _defaults(kind)
-    fields = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
+    fields = stored_fields(kind) if dataclasses.is_dataclass(kind) else ()
     keys = {each.name: key_of(each) for each in fields}
+    hints = {name: hint for name, hint in hints.items() if name in keys or not fields}
     properties: dict[str, Schema] = {}
     for name, hint in hints.items():
         about = {"description": said[name]} if name in said else {}

@@ -183,7 +183,10 @@ class Service(Wiring):
 
     @property
     def context(self) -> Context:
-        return super().context._replace(executions=lambda: self.executions)
+        return super().context._replace(
+            executions=lambda: self.executions,
+            predates_table=lambda: bool(self.release and self.release.predates_table),
+        )
 
     def locate(self, resource: str) -> str:
         if resource == "repository":

@@ -105,8 +105,9 @@ def as_stored(configuration: Configuration) -> str:
 
 
 def from_stored(text: str, stack: str) -> Configuration:
-    """Read what :func:`as_stored` wrote. Raises ``InvalidConfiguration``."""
-    tables, origin = json.loads(text), Origin(f"the stack {stack}")
+    """Read what :func:`as_stored` wrote, without the keys that only a later release knows. Raises
+    ``InvalidConfiguration``."""
+    tables, origin = json.loads(text), Origin(f"the stack {stack}", may_be_newer=True)
     _take_format(tables, origin)
     return _read(tables, origin)
 

@@ -48,6 +48,8 @@ class Origin:
     """The keys that were given as options."""
     has_format: bool = False
     """They are from a file that names its format, so it is newer than 0.1.0."""
+    may_be_newer: bool = False
+    """A program has written them, perhaps a later release. So an unknown key is no mistake."""
 
     def refuse(self, dotted: str, problem: str) -> NoReturn:
         """Raise ``InvalidConfiguration`` with the position of ``table.key`` or ``table``."""
@@ -115,7 +117,7 @@ def read_tables(kind: Any, tables: Mapping[str, Any], origin: Origin) -> Any:
     """Build ``kind``, a dataclass with one dataclass for each table, or a tuple of them."""
     known = sections(kind)
     for name in tables:
-        if name not in known:
+        if name not in known and not origin.may_be_newer:
             origin.refuse(name, f"is not known; the tables are {', '.join(known)}")
     return kind(
         **{
@@ -166,7 +168,7 @@ def _read_table(kind: Any, table: str, values: Any, origin: Origin) -> Any:
         own_tables = {name: own.table for name, own in rooms(table).items() if own.table}
     known = [*keys, *own_tables]
     for name in values:
-        if name not in known:
+        if name not in known and not origin.may_be_newer:
             origin.refuse(f"{table}.{name}", f"is not known; [{table}] may have {', '.join(known)}")
     for name, entry in keys.items():
         dotted, rule = f"{table}.{name}", rule_of(entry)

@@ -5,8 +5,9 @@ JSON. Keys become camelCase, enumerations become their values, tuples and sets b
 Nothing else is supported.
 
 The two ends are rarely deployed at the same moment. So a reader ignores a key that it does not
-know, because a newer version wrote it. A missing key or a wrong type is an error. A field that is
-added later has a default, for what an older version wrote.
+know, because a newer version wrote it; a :class:`KeepsUnknownKeys` also writes it back. A missing
+key or a wrong type is an error. A field that is added later has a default, for what an older
+version wrote.
 
 How to read a type is worked out once, because a handover reads hundreds of observations.
 """
@@ -40,6 +41,21 @@ class _Misfit(Exception):
     def within(self, place: str) -> _Misfit:
         """The same error, with the place of the value around it."""
         return _Misfit(self.said, place + self.place)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class KeepsUnknownKeys:
+    """The base of a value that several releases read, change and write. What a newer one has added
+    survives ``replace``, and takes no part in comparisons."""
+
+    unknown_keys: tuple[tuple[str, Any], ...] = dataclasses.field(
+        default=(), kw_only=True, compare=False, repr=False
+    )
+
+
+def stored_fields(kind: Any) -> list[dataclasses.Field[Any]]:
+    """Return the fields of a dataclass that have a JSON key."""
+    return [field for field in dataclasses.fields(kind) if field.name != "unknown_keys"]
 
 
 def stored_as(key: str) -> dict[str, Any]:
@@ -129,6 +145,8 @@ def _write_dataclass(keys: tuple[tuple[str, str], ...], value: Any) -> dict[str,
         item = getattr(value, name)
         kind: type = type(item)
         written[key] = item if kind in _AS_THEY_ARE else _writer(kind)(item)
+    if isinstance(value, KeepsUnknownKeys):
+        written.update(value.unknown_keys)
     return written
 
 
@@ -168,6 +186,9 @@ def _read_dataclass(kind: type, value: Any) -> Any:
                 fields[name] = item if type(item) is hint else read(item)
             except _Misfit as wrong:
                 raise wrong.within(f".{key}") from None
+    if len(fields) < len(value) and issubclass(kind, KeepsUnknownKeys):
+        known = {key for key, *_ in _fields(kind)}
+        fields["unknown_keys"] = tuple(pair for pair in value.items() if pair[0] not in known)
     try:
         return kind(**fields)
     except TypeError:
@@ -230,7 +251,7 @@ def _fields(kind: Any) -> tuple[tuple[str, str, Reader, Any], ...]:
 
 @functools.cache
 def _keys(kind: Any) -> tuple[tuple[str, str], ...]:
-    return tuple((key_of(field), field.name) for field in dataclasses.fields(kind))
+    return tuple((key_of(field), field.name) for field in stored_fields(kind))
 
 
 def _optional(kind: Any) -> set[str]:

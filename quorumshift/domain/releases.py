@@ -28,6 +28,11 @@ class StackRelease:
     cannot: tuple[str, ...] = ()
     """The commands that would change the service, and that the functions would not finish."""
 
+    @property
+    def predates_table(self) -> bool:
+        """Whether a guard of this release keeps its state in the log."""
+        return self.version.startswith(("0.1.", "0.2.", "0.3."))
+
     def lacks(self, what: str) -> str:
         """Return the message for a command that needs ``what`` of these stacks."""
         return (

@@ -36,14 +36,16 @@ if TYPE_CHECKING:
 
 class Context(NamedTuple):
     """What an engine builds its adapters from. ``client``: AWS service and, optionally, a read
-    timeout in seconds → its client. ``executions``: returns those of ``deploy``. Only a command has
-    it, and only a command may meet the stacks of an earlier release."""
+    timeout in seconds → its client. ``executions``: returns those of ``deploy``.
+    ``predates_table``: asks the stacks whether they are older than the guard's table. Only a
+    command has these two, because only a command may meet the stacks of an earlier release."""
 
     settings: Settings
     client: Callable[..., Client]
     clock: Clock
     evidence: Callable[[], Evidence]
     executions: Callable[[], StepFunctionsExecutions] | None = None
+    predates_table: Callable[[], bool] | None = None
 
     @property
     def ecs_service(self) -> tuple[Client, str, str]:

@@ -69,6 +69,7 @@ class Fleet:
         """``aliases``, ``locate``: see :class:`EcsService`."""
         self._ecs, self._cluster = ecs, cluster
         self.definition = definitions(ecs)
+        self._denied: set[str] = set()
         self._each = {
             one: EcsService(
                 ecs, cluster, one, container, _task_sets, aliases, locate, self.definition
@@ -104,13 +105,22 @@ class Fleet:
     def survey(self) -> tuple[ServiceState, ...]:
         """All of them with their tasks. The policy for an earlier release's `stop` allows no task
         to be read; then the revisions alone must do."""
-        services, names = self.services(), list(self._each)
+        services = self.services()
         try:
-            read = list_tasks(self._ecs, self._cluster, names, with_locks=False)
+            return self.with_listed_tasks(services)
         except ClientError as error:
-            if not missing_action(error):
+            if not (action := missing_action(error)):
                 raise
+            if action not in self._denied:
+                self._denied.add(action)
+                said = f"quorumshift goes by the revisions alone, because the caller lacks {action}"
+                print(one_line(said), file=sys.stderr)
             return services
+
+    def with_listed_tasks(self, services: tuple[ServiceState, ...]) -> tuple[ServiceState, ...]:
+        """List the tasks of these services, and add them."""
+        names = [one.name for one in services]
+        read = list_tasks(self._ecs, self._cluster, names, with_locks=False)
         return self.with_tasks(services, dict(zip(names, read, strict=True)))
 
     def with_tasks(

@@ -24,21 +24,23 @@ from quorumshift.domain.recovery.periodic import RENEW_BELOW
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import one_line
+from quorumshift.guard import older_commands
 from quorumshift.guard.decisions.advice import may_end_soon, next_step, outage_of
 from quorumshift.guard.decisions.cache import Cache
 from quorumshift.guard.decisions.copies import Compared
 from quorumshift.guard.decisions.decision import Decision, decide, place_of
-from quorumshift.guard.decisions.events import Straggling, Updated
+from quorumshift.guard.decisions.events import Stopped, Straggling, Updated
 from quorumshift.guard.decisions.identity import (
     Identity,
     identity_of,
     outsiders,
     recognised,
     sparing,
+    why_another,
 )
 from quorumshift.guard.decisions.labels import in_names, names_of
 from quorumshift.guard.decisions.memory import MOST_ITEMS, WAIT, DoneStep, Observation, Poll
-from quorumshift.guard.decisions.record import Record
+from quorumshift.guard.decisions.record import Record, Status
 from quorumshift.guard.decisions.services import ServiceState
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.decisions.verdict import FROZEN, is_late, is_loading
@@ -108,6 +110,8 @@ class Guard:
         poll, until = last, self.clock.now() + min(seconds, LONGEST_POLL)
         while True:
             try:
+                if poll is last and poll.cache:
+                    self.heed_older_stop(poll.cache.record)
                 poll, pause = self._iterate(poll)
             except (Transient, ClientError) as error:
                 if isinstance(error, ClientError) and poll.unseen:
@@ -297,6 +301,22 @@ class Guard:
         if found and (always or found.members != known.members):
             self.store.identity.write(found)
             self._identity = found
+
+    def heed_older_stop(self, record: Record) -> None:
+        """Roll a running or held deployment back if an older command has stopped it."""
+        can_stop = record.status in (Status.RUNNING, Status.HELD)
+        if can_stop and older_commands.has_stopped(self.store, record):
+            self.deployments.apply(Stopped(record.id))
+
+    def heed_older_acceptance(self, seen: Observation) -> Observation:
+        """Forget the guarded cluster if another one answers, which an older command has
+        accepted. Returns the observation after that."""
+        is_another = why_another(seen.facts, self._identity or Identity())
+        if not (is_another and older_commands.has_accepted_cluster(self.store)):
+            return seen
+        self._identity = Identity()
+        self.store.identity.write(self._identity)
+        return self.observe(seen.state)
 
     def _loses_identity(self, step: Step, seen: Observation) -> bool:
         """Whether the step gives up the last known member of a cluster without an id."""

@@ -46,7 +46,9 @@ class Overruler:
     def planned(self, names: Sequence[str], seconds: int, by: str, why: str) -> tuple[Unlock, str]:
         """Return the unlock of these nodes, by default of all, and what it may lose. It asks only
         ECS. Raises ``InvalidRequest``."""
-        services, now = self.deployments.fleet.survey(), float(int(self.deployments.clock.now()))
+        fleet = self.deployments.fleet
+        services = fleet.with_listed_tasks(fleet.services())
+        now = float(int(self.deployments.clock.now()))
         unlock = Unlock(
             now, now + seconds, {} if names else {s.name: () for s in services}, by, why
         )

@@ -110,6 +110,7 @@ class Reconciler:
         if guard.is_scaled_to_zero(seen.services):
             self._forget_cluster(seen)
             return PeriodicResult(("scaled to zero",), tuple(failed))
+        seen = guard.heed_older_acceptance(seen)
         guard.remember(seen)
         seen = self._at_rest(stored, seen, steady=scheduled and self._is_steady(seen))
         if self.bootstrapper and not (no_cluster or seen.missing):
@@ -262,6 +263,7 @@ class Reconciler:
         if not (state.changed(services) or seen.held or (record and record.is_open)):
             return found
         if record and record.holds(services) and not (record.frozen and not seen.frozen):
+            self.guard.heed_older_stop(record)  # the next run follows the rollback
             may_end = scheduled and not seen.unlock
             if may_end and why_locks_run_out(seen):  # they were seen before they were renewed
                 seen = self.guard.observe(state)

@@ -25,7 +25,7 @@ from typing import Any, Generic, TypeVar
 
 from quorumshift.adapters.aws.logs import EvidenceLog, SentMessageLog
 from quorumshift.adapters.aws.streams import Stream
-from quorumshift.adapters.aws.table import NoTable
+from quorumshift.adapters.aws.table import NoTable, TableDenied
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.progress import HookResult, answers_that_count
 from quorumshift.domain.errors import Transient
@@ -49,13 +49,19 @@ _NO_LOG_SECONDS = 60.0
 
 
 class Store:
-    """Implements ``ports.Storage``. ``may_lack_table``: the caller is a command, and its guard may
-    be of an earlier release."""
+    """Implements ``ports.Storage``. ``predates_table``: asks the guard whether it is of a release
+    without a table. Only a command can meet such a guard, so only a command gives it."""
 
     def __init__(
-        self, table: Table, logs: Any, group: str, clock: Clock, *, may_lack_table: bool = False
+        self,
+        table: Table,
+        logs: Any,
+        group: str,
+        clock: Clock,
+        *,
+        predates_table: Callable[[], bool] | None = None,
     ) -> None:
-        self.table, self.clock, self._may_lack_table = table, clock, may_lack_table
+        self.table, self.clock, self._predates_table = table, clock, predates_table
         self._logs, self._group, self._audits_from = logs, group, 0.0
         self._records = self.stream(Record, "deployments")
         self.identity = self.journal(Identity, "identity", most=1)
@@ -69,8 +75,12 @@ class Store:
     @functools.cached_property
     def has_table(self) -> bool:
         """Whether the table is the truth. One that is down is taken to exist."""
+        if self._predates_table is None:
+            return True
         try:
-            return not self._may_lack_table or bool(self.table.get(STATE).serial)
+            return bool(self.table.get(STATE).serial)
+        except TableDenied:
+            return not self._predates_table()
         except Transient as error:
             return not isinstance(error, NoTable)
 
@@ -85,7 +95,7 @@ class Store:
         return StoredJournal(self, kind, name, most, self.stream(kind, name) if audited else None)
 
     def audit(self, write: Callable[[], None]) -> None:
-        """Write to the log, as far as that answers."""
+        """Use the log, as far as that answers."""
         if self.clock.now() < self._audits_from:
             return
         try:
@@ -225,7 +235,10 @@ class StoredJournal(Generic[T]):
             known = self._values(item.text)
             if (values := how(known)[: self.most]) == known:
                 return False
-            if self.store.table.put(self.name, json.dumps(to_json(values)), over=item.serial):
+            # A value that stays is written as it was read: a newer release may have added keys.
+            as_read = json.loads(item.text or "[]")
+            written = [as_read[known.index(v)] if v in known else to_json(v) for v in values]
+            if self.store.table.put(self.name, json.dumps(written), over=item.serial):
                 return True
         raise Transient(f"others keep writing the item {self.name} of the guard's table; try again")
 

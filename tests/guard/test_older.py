@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions import older
 from quorumshift.guard.decisions.record import Status
 from quorumshift.guard.decisions.state import Earlier, Migration, State
@@ -112,3 +113,25 @@ def test_after_its_success_the_services_must_tell_the_good_version():
     assert (
         older.caught_up(MIGRATED, [line(status=SUCCEEDED, targets="good1")]).good == OURS.versions
     )
+
+
+STOP = line("a", ROLLING_BACK, ended_by=EndedBy.REQUEST, bad=("d-new",))
+CAUSED = record("good1", id="b", foreign=True, unproven=("d-new",))
+
+
+@pytest.mark.parametrize(
+    ("logged", "ours", "stops"),
+    [
+        pytest.param(STOP, record("new1", id="a"), True, id="its own deployment"),
+        pytest.param(STOP, CAUSED, True, id="the deployment that the stop has made"),
+        pytest.param(replace(STOP, versions=BEFORE), CAUSED, False, id="a line of ours"),
+        pytest.param(replace(STOP, status=ROLLED_BACK), CAUSED, False, id="a rollback's end"),
+        pytest.param(replace(STOP, ended_by=EndedBy.CHECK), CAUSED, False, id="no stop"),
+        pytest.param(replace(STOP, bad=("d-other",)), CAUSED, False, id="another one's stop"),
+        pytest.param(replace(STOP, before={"s0": "arn/app:7"}), CAUSED, False, id="a fix"),
+        pytest.param(STOP, replace(CAUSED, foreign=False), False, id="a request to us"),
+        pytest.param(STOP, replace(CAUSED, ungated=True), False, id="a rollback already"),
+    ],
+)
+def test_which_deployment_an_old_commands_stop_is_about(logged, ours, stops):
+    assert older.stops(logged, ours) is stops

@@ -63,6 +63,7 @@ _IN_IAM = {
 }
 """Operations whose action has another name."""
 _ACTION = "quorumshift.action"
+_NAMED_ACTION = re.compile(r"not authorized to perform: ([a-z0-9-]+:[A-Za-z*]+)")
 _BEGAN = "quorumshift.began"
 _MOST_PAGES = 1000
 
@@ -186,18 +187,23 @@ class Client:
 
 
 def _note_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
-    """Record the IAM action in an error: AWS omits the service, and sometimes the action."""
+    """Record the IAM action in an error: AWS omits the service, and sometimes the action. A
+    denial gets it into its message too, so that whoever quotes that names it."""
     if "Error" in parsed:
         service = model.service_model.signing_name
         action = f"{service}:{model.name}"
         parsed[_ACTION] = _IN_IAM.get(action, action).replace("monitoring:", "cloudwatch:")
+        error = parsed["Error"]
+        said = error.get("Message") or ""
+        if error.get("Code") in _DENIED and not _NAMED_ACTION.search(said):
+            error["Message"] = f"{parsed[_ACTION]} was denied. {said}".strip()
 
 
 def missing_action(error: botocore.exceptions.ClientError) -> str:
     """The IAM action that the caller was denied; empty: the error is no denial."""
     if code(error) not in _DENIED:
         return ""
-    named = re.search(r"not authorized to perform: ([a-z0-9-]+:[A-Za-z*]+)", message(error))
+    named = _NAMED_ACTION.search(message(error))
     return named[1] if named else str(error.response.get(_ACTION, error.operation_name))
 
 

@@ -13,8 +13,12 @@ from quorumshift.ports.system import Item
 
 
 class NoTable(Transient):
-    """The table does not exist, or the caller may not use it. Without the right, AWS does not tell
-    these apart. A function tries again: a new role's rights take seconds to arrive."""
+    """The table does not exist."""
+
+
+class TableDenied(Transient):
+    """The caller may not use the table, and AWS does not say whether it exists. A function tries
+    again: a new role's rights take seconds to arrive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +64,9 @@ class DynamoTable:
         if isinstance(error, Transient):
             return Transient(f"{what}: {error}")
         if action := missing_action(error):
-            return NoTable(f"{what}: the caller lacks {action}")
+            return TableDenied(
+                f"{what}: the caller lacks {action}; `quorumshift policy on-call` prints what a "
+                "command needs"
+            )
         kind = NoTable if code(error) == "ResourceNotFoundException" else Transient
         return kind(f"{what}: {code(error)}: {message(error)}")

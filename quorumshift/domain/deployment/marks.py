@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from quorumshift.domain.data import read_fields
+from quorumshift.domain.data import KeepsUnknownKeys, read_fields
 from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC
 from quorumshift.domain.deployment.progress import HookResult
 
@@ -27,7 +27,7 @@ _WAITS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class Mark(KeepsUnknownKeys):
     """The mark in a deployment's description.
 
     ``execution``: twelve hex digits derived from the execution's id.

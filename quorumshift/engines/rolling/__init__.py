@@ -122,7 +122,7 @@ class Rolling(Engine):
             context.client("logs", _WAIT_SECONDS),
             settings.evidence_group,
             context.clock,
-            may_lack_table=context.executions is not None,
+            predates_table=context.predates_table,
         )
 
     def alarms(self, context: Context) -> AlarmReader:

@@ -54,7 +54,7 @@ def recognised(facts: Facts, known: Identity, static: Sequence[ServiceTasks]) ->
     nothing is changed, and it fails every health check. ``static``: the services of static
     members."""
     seen, twins = facts.observation, why_twins(static)
-    why = f"{twins}." if twins else _why_another(facts, known) or _why_no_vote(facts, static)
+    why = f"{twins}." if twins else why_another(facts, known) or _why_no_vote(facts, static)
     return replace(seen, unsupported=(why, *seen.unsupported)) if why else seen
 
 
@@ -97,7 +97,8 @@ def _why_no_vote(facts: Facts, static: Sequence[ServiceTasks]) -> str:
     return ""
 
 
-def _why_another(facts: Facts, known: Identity) -> str:
+def why_another(facts: Facts, known: Identity) -> str:
+    """Say why the cluster that answers is not the known one; empty: it may be."""
     leader = facts.health.leader
     if not (known.members and leader and leader.report) or facts.observation.declared:
         return ""

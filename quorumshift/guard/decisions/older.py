@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions.record import Record, Status
 from quorumshift.guard.decisions.state import Earlier, State
 from quorumshift.guard.decisions.versions import Image, Version, Versions, fingerprint
@@ -91,6 +92,17 @@ def caught_up(state: State, lines: Iterable[Record]) -> State:
             state, record=record, good={}, earlier=(Earlier(_before(record)), *state.earlier)
         )
     return replace(state, record=record)
+
+
+def stops(line: Record, ours: Record) -> bool:
+    """Whether a line is an old command's stop of our deployment, or the stop that has caused it.
+    That command deploys the revisions from before, whose tags may name the stopped image by now."""
+    is_stop = line.status is Status.ROLLING_BACK and line.ended_by is EndedBy.REQUEST
+    if line.versions or not is_stop or ours.restores:
+        return False
+    revisions = {name: target.revision for name, target in ours.targets.items()}
+    follows = ours.foreign and not {*line.bad}.isdisjoint(ours.unproven)
+    return line.id == ours.id or (follows and revisions.items() <= line.before.items())
 
 
 def _is_behind(line: Record, ours: Record) -> bool:

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
+from quorumshift.domain.data import KeepsUnknownKeys
 from quorumshift.domain.deployment.marks import Mark, mark_for
 from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
 from quorumshift.domain.messages.failure import ways_out
@@ -42,7 +43,7 @@ class Status(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class Record(KeepsUnknownKeys):
     """One deployment of all services. Mappings are by service."""
 
     id: str

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from quorumshift.domain.data import KeepsUnknownKeys
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions.record import Record, Status
 from quorumshift.guard.decisions.versions import Versions, differ
@@ -16,7 +17,7 @@ MOST_TRIES = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Rejected:
+class Rejected(KeepsUnknownKeys):
     """The last version that was rolled back as bad. ``last``: the id of its last deployment."""
 
     versions: Versions

@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Any
 
 from quorumshift.domain.cluster.naming import short_ids
+from quorumshift.domain.data import KeepsUnknownKeys
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.rules import Due
@@ -21,7 +22,7 @@ _FAILED = ") deployment failed: "
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class Target(KeepsUnknownKeys):
     """One of ECS's deployments. ``id``: ``ecs-svc/…``. ``revision``: ARN of its task definition.
     ``at``: when it was created, in epoch seconds."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
+from quorumshift.domain.data import KeepsUnknownKeys
 from quorumshift.guard.decisions import unlocking
 from quorumshift.guard.decisions.record import LAG_SECONDS, Record, Status
 from quorumshift.guard.decisions.repeats import Rejected
@@ -20,7 +21,7 @@ _TWICE_SECONDS = LAG_SECONDS / 2
 
 
 @dataclass(frozen=True, slots=True)
-class Earlier:
+class Earlier(KeepsUnknownKeys):
     """A version that was good for the whole cluster."""
 
     versions: Versions
@@ -29,7 +30,7 @@ class Earlier:
 
 
 @dataclass(frozen=True, slots=True)
-class Migration:
+class Migration(KeepsUnknownKeys):
     """Until ``until``, a function of an earlier release may still write to the log."""
 
     until: float
@@ -38,7 +39,7 @@ class Migration:
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class State(KeepsUnknownKeys):
     """One item of the table. Mappings are by service."""
 
     record: Record | None = None

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from quorumshift.domain.cluster.replacement import task_id
-from quorumshift.domain.data import read_fields
+from quorumshift.domain.data import KeepsUnknownKeys, read_fields
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.services import Services, ServiceState, ServiceTasks
 
@@ -28,7 +28,7 @@ _KEPT_SECONDS = 24 * 3600
 
 
 @dataclass(frozen=True, slots=True)
-class Unlock:
+class Unlock(KeepsUnknownKeys):
     """Nodes that the operator has released.
 
     ``since``, ``until``: from when to when, in epoch seconds.

@@ -13,13 +13,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from quorumshift.domain.data import KeepsUnknownKeys
+
 _NUMBERED = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
 MINOR, PATCH = 2, 3
 """How many numbers of a release are compared."""
 
 
 @dataclass(frozen=True, slots=True)
-class Image:
+class Image(KeepsUnknownKeys):
     """What one container runs."""
 
     container: str
@@ -37,7 +39,7 @@ class Image:
 
 
 @dataclass(frozen=True, slots=True)
-class Version:
+class Version(KeepsUnknownKeys):
     """What one service runs."""
 
     revision: str

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from quorumshift.domain.data import KeepsUnknownKeys
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.guard.decisions.services import Services
 
@@ -17,7 +18,7 @@ PAUSE_SECONDS = 40
 
 
 @dataclass(frozen=True, slots=True)
-class Watch:
+class Watch(KeepsUnknownKeys):
     """What is known of the voters since a deployment's end. Tasks are named by their ARNs."""
 
     deployment: str

@@ -1,13 +1,16 @@
 """The guard's store, on moto's DynamoDB and CloudWatch Logs."""
 
+import json
 import time
 import uuid
-from dataclasses import replace
+from dataclasses import is_dataclass, replace
+from typing import get_args, get_type_hints
 
 import pytest
 
 from quorumshift.adapters.aws.table import DynamoTable, NoTable
 from quorumshift.adapters.clock import SystemClock
+from quorumshift.domain.data import KeepsUnknownKeys, to_json
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.maintenance.notices import NOTICES, Retirement
 from quorumshift.guard.decisions import older
@@ -15,6 +18,7 @@ from quorumshift.guard.decisions.identity import Identity
 from quorumshift.guard.decisions.record import Record, Status
 from quorumshift.guard.decisions.state import State
 from quorumshift.guard.store import Store
+from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.conftest import client
 from tests.guard.test_life import play
 
@@ -28,7 +32,8 @@ def store(client):
     logs.create_log_group(logGroupName=name)
 
     def open_(*, command=False):
-        return Store(DynamoTable(dynamodb, name), logs, name, SystemClock(), may_lack_table=command)
+        asks = (lambda: False) if command else None
+        return Store(DynamoTable(dynamodb, name), logs, name, SystemClock(), predates_table=asks)
 
     def create_table():
         dynamodb.create_table(
@@ -111,3 +116,51 @@ def test_an_old_commands_approval_is_read_from_the_log(store):
     old.evidence.write("r-1", approval)
     store.create_table()
     assert store().evidence.read("r-1") == (approval,)
+
+
+def with_newer_keys(stored):
+    """Add a key to the state, to its record, and to values deep in them."""
+    record, good = stored["record"], stored["good"]["s0"]
+    for one in (stored, record, record["mark"], record["targets"]["s0"], good, good["images"][0]):
+        one["ofTomorrow"] = [1]
+    return stored
+
+
+def test_a_writer_keeps_the_keys_of_a_newer_release(store):
+    store.create_table()
+    table = store().table
+    table.put("state", json.dumps(with_newer_keys(to_json(RUNNING))), over=0)
+    read = store().load()
+    assert store().save(read, replace(read, record=replace(read.record, paused="kim")))
+    paused = replace(RUNNING, record=replace(RUNNING.record, paused="kim"), serial=1)
+    assert json.loads(table.get("state").text) == with_newer_keys(to_json(paused))
+
+    read = store().load()
+    store().save(read, replace(read, record=replace(RUNNING.record, id="r-later")))
+    assert "ofTomorrow" not in json.loads(table.get("state").text)["record"]
+    assert "ofTomorrow" in json.loads(table.get(f"record/{read.record.id}").text)
+
+
+def test_every_type_in_the_state_keeps_them():
+    def types_in(hint):
+        inner = get_type_hints(hint).values() if is_dataclass(hint) else get_args(hint)
+        return [hint, *(found for one in inner for found in types_in(one))]
+
+    stored = set(filter(is_dataclass, types_in(State)))
+    assert Record in stored
+    assert [one for one in stored if not issubclass(one, KeepsUnknownKeys)] == []
+
+
+def test_a_journal_keeps_them_in_the_values_that_stay(store):
+    store.create_table()
+    newer = to_json(HookResult("Approval", True, "approved")) | {"ofTomorrow": 1}
+    store().table.put("evidence/r-1", json.dumps([newer]), over=0)
+    store().evidence.write("r-1", HookResult("Stop", False, "stopped"))
+    assert json.loads(store().table.get("evidence/r-1").text)[1] == newer
+
+
+@pytest.mark.parametrize("is_old", [True, False])
+def test_a_denied_command_uses_the_log_only_if_the_guard_says_that_it_is_old(is_old):
+    table = DynamoTable(Api("dynamodb", get_item=refusal("AccessDeniedException")), "guard")
+    found = Store(table, None, "guard", SystemClock(), predates_table=lambda: is_old)
+    assert found.has_table is not is_old
