@@ -12,7 +12,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
 export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
 
-.PHONY: rehearse test gate test-seams test-full check unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
+.PHONY: rehearse test gate test-seams test-full check audit unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
 
 rehearse:
 	@scripts/setup.sh rehearsal infra
@@ -45,6 +45,14 @@ check:
 	$(RUN)/lint-imports --no-logo
 	$(RUN)/codespell -D - -D scripts/words.txt
 	$(RUN)/ty check --output-format concise
+	$(RUN)/mypy --config-file scripts/mypy.toml
+
+# Known vulnerabilities in what we ship: the locked libraries of the command, its extras and Lambda.
+audit:
+	@scripts/setup.sh audit
+	@mkdir -p build
+	scripts/uv.sh export --locked --quiet --all-extras --no-default-groups --group functions --no-emit-workspace --output-file build/shipped.txt
+	$(RUN)/pip-audit --strict --disable-pip --requirement build/shipped.txt
 
 # The tests that ARGS names, slow or not, in one process.
 unit:

@@ -1,4 +1,4 @@
-# Every test, and the crash matrix with new seeds.
+# Every test, the crash matrix with new seeds, and an audit of the libraries.
 name: nightly
 
 on:
@@ -17,6 +17,18 @@ jobs:
     permissions:
       contents: read # to check the code out
     uses: ./.github/workflows/parts.yml # zizmor: ignore[self-repository] as in deploy.yml
+
+  audit:
+    name: audit
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read # to check the code out
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make audit
 
   soak:
     name: soak of ${{ matrix.engine }}

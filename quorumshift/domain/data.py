@@ -187,7 +187,7 @@ def _read_dataclass(kind: type, value: Any) -> Any:
             except _Misfit as wrong:
                 raise wrong.within(f".{key}") from None
     if len(fields) < len(value) and issubclass(kind, KeepsUnknownKeys):
-        known = {key for key, *_ in _fields(kind)}
+        known = {key for key, *_ in _fields(typing.cast(Any, kind))}
         fields["unknown_keys"] = tuple(pair for pair in value.items() if pair[0] not in known)
     try:
         return kind(**fields)

@@ -44,7 +44,7 @@ def why_unfit(
     with this one."""
     fleet, last = deployments.fleet, deployments.newest() if revisions else None
     before = last.before if last and not last.is_finished else {}
-    found = []
+    found: list[str] = []
     for service in services:
         definition = serving = None
         if revisions:

@@ -32,7 +32,8 @@ def test_actionlint_finds_nothing() -> None:
 
 def test_zizmor_finds_nothing() -> None:
     """In its strictest reading that still aims at few false positives; it asks no server."""
-    linted = run("zizmor", "--offline", "--persona=pedantic", "--strict-collection", *LINTED)
+    files = [*LINTED, ROOT / ".github" / "dependabot.yml"]
+    linted = run("zizmor", "--offline", "--persona=pedantic", "--strict-collection", *files)
     assert linted.returncode == 0, linted.stdout + linted.stderr
     assert "No findings" in linted.stdout + linted.stderr
 

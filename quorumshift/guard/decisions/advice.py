@@ -114,7 +114,8 @@ def _replace(node: Node, seen: Observation) -> str:
 def _taken_back(seen: Observation) -> set[str | None]:
     """The tasks that a rollback has made current again: they are older than an outdated one, or
     the operator has unlocked them by name. ECS no longer stops such a task, and it has no lock."""
-    outdated, found = {task for one in seen.tasks for task in one.outdated}, set()
+    outdated = {task for one in seen.tasks for task in one.outdated}
+    found: set[str | None] = set()
     for service in seen.services if seen.facts.observation.declared else ():
         arns = [task.arn for task in service.tasks]
         last = max((at for at, arn in enumerate(arns) if arn in outdated), default=0)

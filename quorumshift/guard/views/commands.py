@@ -144,7 +144,7 @@ class GuardViews(Views):
         service = self.service
         hold, state = self.hold(), observe_fleet(service)
         under_way = service.deployments.describe(state.busy) if state.busy else None
-        deployment = under_way and (under_way.undoes or under_way.id)
+        deployment = (under_way.undoes or under_way.id) if under_way else None
         if options.deployment not in (None, deployment):
             now = f"{deployment} is" if deployment else "none is"
             raise InvalidRequest(f"--deployment: {options.deployment} is not under way; {now}")

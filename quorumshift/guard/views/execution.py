@@ -122,7 +122,7 @@ class GuardView(View):
     def approval_ends(self, asked_at: float) -> float:
         """It waits until the deployment's deadline."""
         began = table(table(self.document, "observation"), "memory").get("began", asked_at)
-        return began + table(self.document, "timing").get("deadlineSeconds", 0)
+        return float(began + table(self.document, "timing").get("deadlineSeconds", 0))
 
     def frame(self) -> dict[str, Any]:
         """The bake, the verdict, the steps that are done, and where the deployment turned back."""

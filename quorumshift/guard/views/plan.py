@@ -329,7 +329,8 @@ class _Future:
             if node.raft_id is None or node.address in self._unhealthy:
                 return node.report and replace(node.report, leader=None, voters=None)
             own = node.report.sole_copies if node.report else ()
-            follows = replace(pattern, leader=leader and leader.raft_id, voters=None, complaint="")
+            leader_id = leader.raft_id if leader else None
+            follows = replace(pattern, leader=leader_id, voters=None, complaint="")
             return replace(follows, raft_id=node.raft_id, sole_copies=own, needed="")
 
         nodes = (replace(node, report=report(node)) for node in self.seen.nodes)

@@ -1,0 +1,23 @@
+"""The strict type check finds what it is there for."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[1]
+LIFE = "quorumshift/guard/decisions/life.py"
+
+
+@pytest.mark.slow
+def test_a_misspelt_field_in_a_change_of_the_guards_state_fails_it(tmp_path):
+    planted = tmp_path / "life.py"
+    planted.write_text(
+        (ROOT / LIFE).read_text().replace("(record, status=", "(record, no_such_field=")
+    )
+    command = [sys.executable, "-m", "mypy", "--config-file", "scripts/mypy.toml", LIFE]
+    command += ["--cache-dir", tmp_path, "--shadow-file", LIFE, planted]
+    checked = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert checked.returncode == 1
+    assert 'Unexpected keyword argument "no_such_field"' in checked.stdout
