@@ -110,8 +110,9 @@ class Guard:
         poll, until = last, self.clock.now() + min(seconds, LONGEST_POLL)
         while True:
             try:
-                if poll is last and poll.cache:
-                    self.heed_older_stop(poll.cache.record)
+                # To ECS an older command's stop is a deployment that supersedes ours.
+                if poll is last and poll.cache and poll.cache.record.unproven:
+                    self._heed_older_stop(poll.cache.record)
                 poll, pause = self._iterate(poll)
             except (Transient, ClientError) as error:
                 if isinstance(error, ClientError) and poll.unseen:
@@ -302,10 +303,9 @@ class Guard:
             self.store.identity.write(found)
             self._identity = found
 
-    def heed_older_stop(self, record: Record) -> None:
-        """Roll a running or held deployment back if an older command has stopped it."""
-        can_stop = record.status in (Status.RUNNING, Status.HELD)
-        if can_stop and older_commands.has_stopped(self.store, record):
+    def _heed_older_stop(self, record: Record) -> None:
+        """Roll a deployment back if an older command has stopped it."""
+        if record.status is Status.RUNNING and older_commands.has_stopped(self.store, record):
             self.deployments.apply(Stopped(record.id))
 
     def heed_older_acceptance(self, seen: Observation) -> Observation:

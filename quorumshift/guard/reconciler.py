@@ -263,7 +263,6 @@ class Reconciler:
         if not (state.changed(services) or seen.held or (record and record.is_open)):
             return found
         if record and record.holds(services) and not (record.frozen and not seen.frozen):
-            self.guard.heed_older_stop(record)  # the next run follows the rollback
             may_end = scheduled and not seen.unlock
             if may_end and why_locks_run_out(seen):  # they were seen before they were renewed
                 seen = self.guard.observe(state)

@@ -12,7 +12,7 @@ from quorumshift.guard.decisions.identity import Identity
 from quorumshift.guard.decisions.record import Record, Status
 from tests.adapters.aws.api import refusal
 from tests.engines.rolling.test_bad_days import BOTH, change_reports, cluster, subjects
-from tests.engines.rolling.test_going_back import deploys, digests
+from tests.engines.rolling.test_going_back import CRASHES, deploys, digests
 from tests.sample import DIGEST
 
 __all__ = ["cluster"]
@@ -46,6 +46,8 @@ def old_stop(deployments):
     for name, revision in record.before.items():
         if record.targets[name].revision != revision:
             deployments.fleet.deploy(name, revision)
+        else:
+            deployments.fleet.abandon(name)
 
 
 def another_cluster(at, name):
@@ -66,6 +68,18 @@ def test_an_old_stop_brings_the_good_image_back_although_its_tag_has_moved(clust
     assert digests(at) == [DIGEST] * 3
     assert subjects(at)[-1].startswith("rolled back")
     assert [deploys(at, "fix")] * 3 == digests(at)
+
+
+def test_an_old_stop_rolls_a_held_deployment_back(cluster):
+    at = cluster("static,outside,tagged,hold", CRASHES)
+    at.wait(700)
+    at.somebody_deploys()
+    at.wait(120)
+    at.until_ended()
+    assert subjects(at)[-1].startswith("held")
+    as_old_command(at, old_stop)
+    at.wait(1500)
+    assert digests(at) == [DIGEST] * 3
 
 
 def test_an_old_command_accepts_one_cluster_and_not_the_next(cluster):
