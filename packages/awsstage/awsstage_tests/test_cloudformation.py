@@ -17,7 +17,7 @@ from awsstage.cloudformation import engine
 from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED
 from awsstage.cloudformation.shapes import parameters
 from awsstage.core.loud import NotStaged
-from awsstage.core.world import World
+from awsstage.core.world import ACCOUNT, World
 
 Create = Callable[..., dict[str, str]]
 
@@ -503,3 +503,52 @@ def test_a_bucket_blocks_public_access_as_its_template_says(create: Create, worl
     )
     found = world.client("s3").get_public_access_block(Bucket=name)
     assert found["PublicAccessBlockConfiguration"] == blocks
+
+
+@pytest.mark.parametrize(
+    ("kind", "key", "more"),
+    [
+        ("CloudWatch::Dashboard", "DashboardName", {"DashboardBody": '{"widgets": []}'}),
+        (
+            "CloudWatch::Alarm",
+            "AlarmName",
+            {"Namespace": "a", "MetricName": "b", "Statistic": "Sum", "Period": 60, "Threshold": 1}
+            | {"EvaluationPeriods": 1, "ComparisonOperator": "GreaterThanThreshold"},
+        ),
+        ("Events::Rule", "Name", {"EventPattern": {"source": ["nobody"]}}),
+        ("SNS::Topic", "TopicName", {}),
+        ("SQS::Queue", "QueueName", {}),
+    ],
+)
+def test_a_name_that_is_taken_fails_the_stack(create, kind, key, more):
+    name = unique("taken")
+    create({"Longer": resource(kind, **{key: f"{name}-2"}, **more)})
+    resources = {"Same": resource(kind, **{key: name}, **more)}
+    create(resources)
+    assert f"{name} already exists" in refused(create, resources)
+
+
+def test_the_dashboard_of_another_region_takes_the_name_too(create):
+    from moto.cloudwatch.models import cloudwatch_backends
+
+    name, body = unique("taken"), '{"widgets": []}'
+    cloudwatch_backends[ACCOUNT]["eu-west-1"].put_dashboard(name, body)
+    page = resource("CloudWatch::Dashboard", DashboardName=name, DashboardBody=body)
+    assert "already exists" in refused(create, {"Page": page})
+
+
+@pytest.mark.parametrize("operation", ["create_stack", "update_stack"])
+@pytest.mark.parametrize("keys", [["Team"], ["environment", "Environment"]])
+def test_a_role_takes_no_tags_of_its_stack_that_differ_only_in_case(world, operation, keys):
+    def tags(*keys):
+        return [{"Key": key, "Value": "any"} for key in keys]
+
+    def template(description):
+        role = resource("IAM::Role", AssumeRolePolicyDocument={}, Tags=tags("team"))
+        return json.dumps({"Description": description, "Resources": {"Role": role}})
+
+    client, name = world.client("cloudformation"), unique("tagged")
+    if operation == "update_stack":
+        client.create_stack(StackName=name, TemplateBody=template("old"), Tags=tags("team"))
+    with pytest.raises(ClientError, match=r"Role \(AWS::IAM::Role\): Duplicate tag keys"):
+        getattr(client, operation)(StackName=name, TemplateBody=template("new"), Tags=tags(*keys))

@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from awsstage.cloudformation import custom, operations, update
+from awsstage.cloudformation import conflicts, custom, operations, update
 from awsstage.cloudformation.blame import CreationFailed, blame
 from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED, Kind
 from awsstage.cloudformation.shapes import parameters
@@ -136,6 +136,8 @@ def _patch_creation(parsing: Any) -> None:
         region_name: str,
     ) -> Any:
         with blame(logical_id, resource_json["Type"], resources_map, "CREATE"):
+            conflicts.check_name(resource_json, resources_map)
+            conflicts.check_tags(resource_json, resources_map)
             made = create(logical_id, resource_json, resources_map, account_id, region_name)
         if blocks := resource_json.get("Properties", {}).get("PublicAccessBlockConfiguration"):
             from moto.s3.models import s3_backends  # its bucket does not read this property

@@ -17,7 +17,7 @@ import json
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from awsstage.cloudformation import custom, prepare
+from awsstage.cloudformation import conflicts, custom, prepare
 from awsstage.cloudformation.blame import blame
 from awsstage.cloudformation.removal import remove
 from awsstage.cloudformation.shapes import parameters
@@ -60,12 +60,13 @@ def install(world: World) -> None:
                     undo.callback(remove, world, self, after, [name])
                 continue
             differs, made = _differing(before[name], after[name]), self[name]
-            if self.retagged and after[name]["Type"] in _WEIGHTED:
+            if self.retagged and after[name]["Type"] in (*_WEIGHTED, conflicts.ROLE):
                 differs.add("Tags")
             if not differs:
                 continue
             _, described, kind = parsing.parse_resource(after[name], self)
             with blame(name, kind, self, "UPDATE"):
+                conflicts.check_tags(after[name], self)
                 if kind != custom.TYPE:
                     _change(world, kind, made.physical_resource_id, differs, described)
                     undo.callback(change_back, self, name, before, differs)
@@ -127,11 +128,13 @@ def install(world: World) -> None:
         new = self.parse_template(template)
         _keep_exports(_exported(self.template_dict) - _exported(new))
         self.resource_map.retagged = tags is not None and tags != self.tags
-        was = self.template
+        was, tagged = self.template, self.resource_map.tags
+        if tags is not None:
+            self.resource_map.tags = dict(tags)
         try:
             change(self, template, role_arn, parameters, tags)
         except Exception:
-            self.template = was
+            self.template, self.resource_map.tags = was, tagged
             self._parse_template()
             raise
 
@@ -217,7 +220,7 @@ def _change_function(world: World, name: str, changed: Properties) -> None:
 
 
 def _change_role(world: World, name: str, changed: Properties) -> None:
-    """moto would leave the inline policies as they are."""
+    """moto would leave the inline policies as they are. Tags are only checked."""
     client = world.client("iam")
     if trust := changed.get("AssumeRolePolicyDocument"):
         client.update_assume_role_policy(RoleName=name, PolicyDocument=json.dumps(trust))
@@ -335,7 +338,7 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
     ),
     _MACHINE: (frozenset({"DefinitionString", "DefinitionSubstitutions"}), _change_machine),
     "AWS::IAM::Role": (
-        frozenset({"AssumeRolePolicyDocument", "Description", "Policies"}),
+        frozenset({"AssumeRolePolicyDocument", "Description", "Policies", "Tags"}),
         _change_role,
     ),
     "AWS::Lambda::Function": (
