@@ -465,7 +465,13 @@ class Installed(_Keys):
     nodes: list[NodeRow]
 
 
-class Listed(TypedDict):
+class _Searched(TypedDict, total=False):
+    """``trouble``: why the search for clusters without a guard has failed; empty: it has not."""
+
+    trouble: str
+
+
+class Listed(_Searched):
     """The result of ``list``.
 
     ``guards``: those of the region.

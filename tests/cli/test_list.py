@@ -10,7 +10,11 @@ from dataclasses import replace
 from types import SimpleNamespace
 from unittest import mock
 
+import pytest
+
 from quorumshift.cli.main import main
+from quorumshift.domain.errors import Transient
+from quorumshift.domain.overview import GuardRow
 from quorumshift.names import GUARDS, Names
 from tests.adapters.aws.api import refusal
 from tests.crash.rolling.world import RollingWorld
@@ -57,7 +61,7 @@ class Region:
             "list_clusters": _paged(self.names, "clusterArns", "nextToken"),
             "list_services": _paged(world.settings.services, "serviceArns", "nextToken"),
         }
-        self._operations = world.aws.operations | {
+        self.operations = world.aws.operations | {
             "cloudformation": {"describe_stacks": _paged(stacks, "Stacks", "NextToken")},
             "lambda": {"get_function": function, "invoke": invoke},
             "ecs": world.aws.operations["ecs"] | ecs,
@@ -72,7 +76,7 @@ class Region:
 
             return call
 
-        its = self._operations.get(service, {})
+        its = self.operations.get(service, {})
         return SimpleNamespace(**{name: slow(name, one) for name, one in its.items()})
 
     def listed(self):
@@ -94,3 +98,90 @@ def test_it_reads_every_page_and_one_mute_guard_hides_no_other():
     assert ({one["phase"] for one in found["guards"]}, found["unguarded"]) == ({"idle"}, [])
     assert (code, region.calls.count("list_services")) == (1, PAGE + 5)
     assert {name.split("_")[0] for name in region.calls} == {"describe", "get", "invoke", "list"}
+
+
+class BusyEcs:
+    """So many services, of which one is an etcd, under ECS's quota for task definitions. It is
+    also the clock. ``others``: the calls a second that the rest of the account makes."""
+
+    def __init__(self, count, others):
+        self.names = [*(f"web-{number}" for number in range(count)), "zz-etcd"]
+        self.time, self.tokens, self.refill, self.throttled = 0.0, 50.0, 20 - others, 0
+
+    def now(self):
+        return self.time
+
+    def sleep(self, seconds):
+        self.time += seconds
+        self.tokens = min(50, self.tokens + seconds * self.refill)
+
+    def operations(self):
+        def described(services, **_):
+            each = ({"serviceName": n, "taskDefinition": n, "desiredCount": 3} for n in services)
+            return {"services": list(each)}
+
+        return {
+            "list_clusters": _paged(["main"], "clusterArns", "nextToken"),
+            "list_services": _paged(self.names, "serviceArns", "nextToken"),
+            "describe_services": described,
+            "describe_task_definition": self._definition,
+        }
+
+    def _definition(self, taskDefinition):
+        if self.tokens < 1:
+            self.throttled += 1
+            raise Transient("Rate exceeded")
+        self.tokens -= 1
+        container = {"name": "app", "image": taskDefinition.removeprefix("zz-")}
+        return {"taskDefinition": {"containerDefinitions": [container]}}
+
+
+def search(ecs):
+    """One call after the other, so that they can share the clock."""
+    region = Region(0)
+    region.operations["ecs"] = ecs.operations()
+    with (
+        mock.patch("quorumshift.adapters.clock.SystemClock", return_value=ecs),
+        mock.patch("quorumshift.adopt.unguarded.WORKERS", 1),
+    ):
+        return region.listed()
+
+
+@pytest.mark.parametrize(("others", "is_throttled"), [(4, False), (18, True)])
+def test_a_thousand_services_are_searched_within_the_quota(others, is_throttled):
+    ecs = BusyEcs(1000, others)
+    code, found = search(ecs)
+    assert (code, [one["services"] for one in found["unguarded"]]) == (0, [["zz-etcd"]])
+    assert bool(ecs.throttled) is is_throttled
+
+
+def test_a_search_that_stays_throttled_ends_and_says_so():
+    code, found = search(BusyEcs(60, others=20))
+    assert (code, "Rate exceeded" in found["trouble"]) == (1, True)
+
+
+def test_the_guards_are_printed_before_a_search_that_fails(capsys):
+    region, before = Region(1), []
+
+    def refuse():
+        before.append(capsys.readouterr().out)
+        raise refusal("AccessDeniedException", "ListClusters")
+
+    region.operations["ecs"]["list_clusters"] = refuse
+    with mock.patch("quorumshift.adapters.aws.account.Account", return_value=region):
+        assert main(["list"]) == 1
+    assert "guard-000" in before[0]
+    assert "ListClusters" in capsys.readouterr().err
+    assert [one["guard"] for one in region.listed()[1]["guards"]] == ["guard-000"]
+
+
+def test_long_names_fit_a_terminal(capsys, monkeypatch):
+    row = GuardRow("g" * 25, "c" * 60, (), "0.10.0", None, 29, 30, "rolling back", "it is so " * 20)
+    monkeypatch.setattr("quorumshift.cli.listing.rows_of", lambda *_: (row,))
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    monkeypatch.setenv("COLUMNS", "80")
+    with mock.patch("quorumshift.adapters.aws.account.Account", return_value=Region(0)):
+        main(["list"])
+    page = capsys.readouterr().out
+    assert (row.guard in page, row.cluster in page) == (True, True)
+    assert max(map(len, page.splitlines())) <= 80

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import argparse
 import functools
+import sys
 import threading
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, ended
-from quorumshift.cli.service import add_account, add_output, put
+from quorumshift.cli.errors import ExitCode, ended, say
+from quorumshift.cli.output import put_out
+from quorumshift.cli.service import add_account, add_output, tell
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.text import as_json
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
@@ -34,7 +38,9 @@ def add_to(command: Any) -> None:
 
 def _run(options: argparse.Namespace) -> int:
     from quorumshift.adapters.aws.account import Account, readable_errors
+    from quorumshift.adapters.aws.ecs.paced import PacedEcs
     from quorumshift.adapters.aws.guards import every_guard
+    from quorumshift.adapters.clock import SystemClock
     from quorumshift.adopt.unguarded import find_unguarded
     from quorumshift.cli.listing import rows_of
     from quorumshift.domain.data import to_json
@@ -50,16 +56,33 @@ def _run(options: argparse.Namespace) -> int:
 
     with readable_errors(names):
         guards = every_guard(client("cloudformation"), client("lambda"))
-        rows, unguarded = rows_of(guards, client), find_unguarded(client("ecs"), guards)
-    document = {"guards": to_json(rows), "unguarded": to_json(tuple(unguarded))}
-    put(options.output, document, lambda: _page(account.region, rows, unguarded))
+        rows = rows_of(guards, client)
+    if options.output == "text":
+        put_out(_guards_page(account.region, rows))
+        if sys.stderr.isatty():
+            tell("searching for clusters without a guard; 1,000 services take over a minute")
+    unguarded, trouble = [], ""
+    try:
+        with readable_errors(names):
+            unguarded = find_unguarded(PacedEcs(client("ecs"), SystemClock()), guards)
+    except ObservationFailed as error:
+        trouble = f"the search for clusters without a guard failed: {error}"
+    if options.output == "json":
+        lists = {"guards": to_json(rows), "unguarded": to_json(tuple(unguarded))}
+        put_out(as_json({**lists, "trouble": trouble}))
+    elif unguarded:
+        put_out(_unguarded_page(account.region, unguarded))
+    if trouble:
+        return say("list", trouble, ExitCode.BROKEN)
     return ExitCode.BROKEN if any(one.trouble for one in rows) else ExitCode.OK
 
 
-def _page(region: str, rows: Sequence[GuardRow], unguarded: Sequence[Unguarded]) -> str:
+def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
     from quorumshift.report.nodes import aligned
-    from quorumshift.report.wrapping import folded
+    from quorumshift.report.wrapping import folded, width
 
+    if not rows:
+        return f"There is no guard in {region}."
     columns = ("guard", "cluster", "quorum", "healthy", "phase", "release")
     cells = [
         {
@@ -72,12 +95,21 @@ def _page(region: str, rows: Sequence[GuardRow], unguarded: Sequence[Unguarded])
         }
         for one in rows
     ]
-    lines = aligned([{name: name for name in columns}, *cells], columns)
-    lines = lines if rows else [f"There is no guard in {region}."]
+    table = [{name: name for name in columns}, *cells]
+    lines = aligned(table, columns)
+    if max(map(len, lines)) > width():
+        head, *others = aligned(table, [name for name in columns if name != "cluster"])
+        lines = [head]
+        for line, row in zip(others, rows, strict=True):
+            lines += [line, *folded("  in ", row.cluster)]
     lines += (line for one in rows if one.trouble for line in folded(f"{one.guard}: ", one.trouble))
-    if unguarded:
-        lines += ["", "These look like clusters, and have no guard:"]
+    return "\n".join(lines)
+
+
+def _unguarded_page(region: str, unguarded: Sequence[Unguarded]) -> str:
+    """Each command has a line of its own, and stays whole, so that it can be pasted."""
+    lines = ["", "These look like clusters, and have no guard:"]
     for one in unguarded:
         which = f"{one.cluster}/{','.join(one.services)} --region {region}"
-        lines.append(f"  {one.server}, {one.nodes} nodes: quorumshift init --from-service {which}")
+        lines += [f"{one.server}, {one.nodes} nodes:", f"  quorumshift init --from-service {which}"]
     return "\n".join(lines)
