@@ -12,6 +12,7 @@ from constructs import Construct
 from infra import resources as imported_resources
 from infra.permissions.roles import accept, narrow
 from infra.resources import NetworkResources, stack_properties
+from infra.tags import give_way
 from quorumshift import registry
 from quorumshift.config import Configuration
 
@@ -66,6 +67,7 @@ class Vpc(Construct):
             traffic_type=ec2.FlowLogTrafficType.REJECT,
         )
         narrow(log.node.find_child("IAMRole"), "ec2")
+        give_way(log)  # the CDK gives its role the VPC's tag Name
 
 
 class SecurityGroups(Construct):

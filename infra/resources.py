@@ -17,6 +17,7 @@ from aws_cdk import aws_ec2 as ec2
 from constructs import Construct
 
 from quorumshift.config import Configuration
+from quorumshift.config.tags import stack_tags
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,6 +183,6 @@ def stack_properties(configuration: Configuration, part: str, what: str) -> Stac
     return {
         "stack_name": f"{service.name}-{part}",
         "description": f"Service {service.name}: {what}",
-        "tags": {"service": service.name, "environment": environment.name, **environment.tags},
+        "tags": stack_tags(configuration),
         "termination_protection": environment.is_kept,
     }

@@ -49,10 +49,21 @@ variable "tags" {
   default     = {}
 }
 
+data "aws_default_tags" "provider" {}
+
+# IAM refuses a role with two keys that differ only in case, so the module's tags give way to yours.
+locals {
+  your_keys = keys(merge(data.aws_default_tags.provider.tags, var.tags))
+  tags = merge(var.tags, {
+    for key, value in { $tags } : key => value
+    if !anytrue([for yours in local.your_keys : yours != key && lower(yours) == lower(key)])
+  })
+}
+
 resource "aws_s3_bucket" "assets" {
   bucket_prefix = $prefix
   force_destroy = true
-  tags          = var.tags
+  tags          = local.tags
 }
 
 resource "aws_s3_bucket_public_access_block" "assets" {
@@ -83,7 +94,7 @@ resource "aws_cloudformation_stack" "guard" {
   template_url = "https://$${aws_s3_bucket.assets.bucket_regional_domain_name}/$template"
   capabilities = ["CAPABILITY_NAMED_IAM"]
   parameters   = { $bucket = aws_s3_bucket.assets.id }
-  tags         = merge(var.tags, { $tags })
+  tags         = local.tags
   depends_on   = [aws_s3_object.assets]
 
   # Lambda can take 45 minutes to release the network interfaces of a function in a VPC.
@@ -144,7 +155,7 @@ def write_module(assembly: Path, folder: Path) -> None:
     main = _MAIN.substitute(
         header=_HEADER,
         # At most 37 characters, of which service.name has up to 25.
-        prefix=_quoted(f"{stack.tags['service']}-guard-"),
+        prefix=_quoted(f"{stack.name.removesuffix('-deployment')}-guard-"),
         assets="\n".join(f"    {_quoted(key)}," for key in sorted(stack.objects)),
         name=_quoted(stack.name),
         template=stack.key,

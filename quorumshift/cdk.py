@@ -22,6 +22,7 @@ from constructs import Construct  # noqa: E402 # as the next
 
 from infra.packaging.packages import Artifacts  # noqa: E402 # as above
 from infra.stacks import WORKFLOWS, LambdaPackages, add_stacks  # noqa: E402 # as above
+from infra.tags import give_way  # noqa: E402 # as above
 
 
 class Deployments(Construct):
@@ -49,3 +50,4 @@ class Deployments(Construct):
         packages = LambdaPackages(Path(folder.name), libraries)
         code, layer = packages.code(described), packages.layer(described)
         add_stacks(self, described, Artifacts(code, WORKFLOWS, layer))
+        give_way(self)

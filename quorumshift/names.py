@@ -77,6 +77,7 @@ class Names:
     repository: str = ""
     topic: str = ""
     by_guard: bool = False
+    by_region: bool = False
 
     def __post_init__(self) -> None:
         own = {"cluster": f"{self.root}-cluster", "topic": f"{self.root}-deployments"}
@@ -177,6 +178,14 @@ class Names:
     def alarms(self) -> tuple[str, ...]:
         """All alarms of ours that stop deployments."""
         return tuple(f"{group}-{one}" for group in (self.blue, self.green) for one in _MEASURES)
+
+    def dashboard(self, region: str) -> str:
+        """Return the dashboard's name, which all regions of an account share."""
+        return f"{self.root}-{region}" if self.by_region else self.root
+
+    def github_role(self, region: str) -> str:
+        """Return the name of the role of GitHub Actions, which all regions of an account share."""
+        return f"{self.root}-github-{region}" if self.by_region else f"{self.root}-github"
 
     def ping(self, function: str) -> str:
         """Return the schedule that keeps a function active."""

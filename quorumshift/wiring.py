@@ -508,7 +508,7 @@ class Wiring:
         from quorumshift.usecases.approvals import ApprovalGate
 
         settings = self.settings
-        link = dashboard_page(settings.dashboard, settings.deploy)
+        link = dashboard_page(settings.dashboard, settings.deploy, by_region=settings.by_region)
         return ApprovalGate(
             settings.service, settings.test_url, link, self.evidence(), self.notifier, self.clock
         )

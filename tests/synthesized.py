@@ -160,7 +160,9 @@ IN_A_COMPANY = {
     "names.cluster": "staging",
     "names.by_guard": True,
     "adopt.other_security_groups": ["sg-0123456789abcdef2", "sg-0123456789abcdef3"],
-    "environment.tags": {"team": "data"},
+    "environment.tags": {"team": "data", "Environment": "production", "SERVICE": "payments"},
+    "names.by_region": True,
+    **OPEN_TO_GITHUB,
     "environment.cloudformation_role": HOOK_ROLE,
     "environment.upload_key": "arn:aws:kms:us-east-1:123456789012:key/1234abcd",
 }

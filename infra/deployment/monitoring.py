@@ -325,7 +325,7 @@ class Dashboard(Construct):
         cloudwatch.Dashboard(
             self,
             "Page",
-            dashboard_name=names.root,
+            dashboard_name=names.dashboard(Aws.REGION),
             widgets=[
                 [cloudwatch.TextWidget(markdown=words, width=24, height=3)],
                 [executions, *of_traffic],  # three graphs fill a row

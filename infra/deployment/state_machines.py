@@ -206,7 +206,7 @@ class GitHubRole(Construct):
             ),
             [*_statements(arns, names), *(registers if github.register else ())],
             description=f"GitHub Actions: starts and follows deployments of {names.service}",
-            role_name=f"{names.root}-github",
+            role_name=names.github_role(Stack.of(self).region),
             longest=Duration.hours(LONGEST_HOURS),
         )
         # The output keeps this name, whatever the constructs around it are called.

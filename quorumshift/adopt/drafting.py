@@ -193,8 +193,10 @@ def _names(seen: RunningService) -> Iterator[str]:
     ):
         if value:
             yield _key(name, value)
-    if seen.rolls and not seen.our_stack:
+    if seen.by_guard or (seen.rolls and not seen.our_stack):
         yield _key("by_guard", True)
+    if seen.by_region or not seen.our_stack:
+        yield _key("by_region", True)
 
 
 def _images(seen: RunningService) -> Iterator[str]:

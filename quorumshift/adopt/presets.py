@@ -41,6 +41,7 @@ service = true
 [names]
 cluster = "{name}"
 family = "{name}-1"
+by_region = true
 
 {preset}
 [deployment]

@@ -13,7 +13,7 @@ from quorumshift import registry
 from quorumshift.adapters.aws.client import chunks, code, every
 from quorumshift.adapters.aws.ecs.instances import EcsInstances, host_ports
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
-from quorumshift.adapters.aws.guards import read_guard
+from quorumshift.adapters.aws.guards import InstalledGuard, read_guard
 from quorumshift.adapters.aws.listeners import weights
 from quorumshift.adopt.recognition import container_of
 from quorumshift.adopt.running_service import (
@@ -280,8 +280,12 @@ class ServiceReader:
                 continue
             if not str(found.get("Description")).startswith(f"Service {name}: "):
                 return replace(seen, namesake=f"the stack {stack}")
-            if seen.rolls and (other := self._other_guard(seen, name)):
-                return replace(seen, neighbour=other)
+            guard = self._guard(name)
+            services = [one.service for one in seen.services]
+            if guard and seen.rolls and not guard.covers(seen.cluster, services):
+                return replace(seen, neighbour=guard.place)
+            if guard:
+                seen = replace(seen, by_guard=guard.by_guard, by_region=guard.by_region)
             seen = replace(seen, our_stack=seen.our_stack or stack)
         if seen.without_group and not seen.our_stack:
             listing = self.ask("codedeploy").list_applications
@@ -289,11 +293,9 @@ class ServiceReader:
                 return replace(seen, namesake=f"CodeDeploy's application {name}")
         return seen
 
-    def _other_guard(self, seen: RunningService, name: str) -> str:
+    def _guard(self, name: str) -> InstalledGuard | None:
         ask = self.ask("cloudformation")
-        guard = self.attempt(f"the guard {name}", lambda: read_guard(ask, name), None)
-        is_other = guard and not guard.covers(seen.cluster, [one.service for one in seen.services])
-        return guard.place if guard and is_other else ""
+        return self.attempt(f"the guard {name}", lambda: read_guard(ask, name), None)
 
     def attempt(self, what: str, do: Callable[[], T], otherwise: T) -> T:
         """Return the result of ``do``. If it fails, record that ``what`` could not be read."""

@@ -127,6 +127,7 @@ class RunningService:
     ``namesake``: somebody else's stack or application with a name that ours would have.
     ``neighbour``: the services that the guard with such a name has, if they are others.
     ``our_stack``: a stack of quorumshift with such a name.
+    ``by_guard``, ``by_region``: the keys of ``[names]`` with which that stack was made.
     ``unseen``: what could not be read, one sentence each.
     ``described``: as DescribeServices returns it.
     ``chosen``: the preset that the operator has named.
@@ -184,6 +185,8 @@ class RunningService:
     namesake: str = ""
     neighbour: str = ""
     our_stack: str = ""
+    by_guard: bool = False
+    by_region: bool = False
     unseen: tuple[str, ...] = ()
     described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
     chosen: str = ""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.adapters.aws.account import Account, readable_errors
@@ -30,7 +31,12 @@ def named(account: Account, name: str) -> Configuration:
             f"--guard: the stack {Names(name).stack} does not keep its configuration; give its "
             f"file with --config, or {UPGRADE}"
         )
-    return from_stored(guard.stored, Names(name).stack)
+    return _stored(guard)
+
+
+def _stored(guard: InstalledGuard) -> Configuration:
+    stored = from_stored(guard.stored, Names(guard.name).stack)
+    return replace(stored, given_names=replace(stored.given_names, by_region=guard.by_region))
 
 
 def guard_of(account: Callable[[], Account], written: Configuration) -> InstalledGuard | None:
@@ -58,7 +64,7 @@ def configuration_of(guard: InstalledGuard | None) -> Configuration | None:
     if guard is None or not guard.stored:
         return None
     try:
-        return from_stored(guard.stored, Names(guard.name).stack)
+        return _stored(guard)
     except InvalidConfiguration:
         return None
 

@@ -101,6 +101,7 @@ def as_stored(configuration: Configuration) -> str:
     meaning, but nothing that holds only on one machine."""
     tables = _tables(configuration)
     del tables["rehearsal"], tables["database"]["ca_file"]
+    del tables["names"]["by_region"]  # 0.4.0 would refuse it; the functions' variables have it
     return json.dumps({KEY: FORMAT, **tables}, separators=(",", ":"))
 
 

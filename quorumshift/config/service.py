@@ -19,6 +19,7 @@ from quorumshift.config.keys import (
     keyword,
     one_of,
 )
+from quorumshift.config.tags import check_tags
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Capacity
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 
@@ -205,7 +206,8 @@ class Environment:
         pattern=r"[\w .:/=+@-]{0,256}",
         allowed="letters, digits, spaces and _.:/=+@-",
     )
-    """More tags for the stacks, their resources, and the bucket of ``install``."""
+    """More tags for the stacks, their resources, and the bucket with a guard's packages. Ours
+    are ``service`` and ``environment``; a key such as ``Environment`` takes the place of ours."""
     cloudformation_role: str = keyword(
         "",
         pattern=r"|arn:aws[a-z-]*:iam::\d{12}:role/[\w+=,.@/-]{1,512}",
@@ -314,6 +316,10 @@ class GivenNames:
     by_guard: bool = keyword(False)
     """A guard's tables, evidence log and metrics have ``<name>`` in their names, and not the ECS
     service's, which another cluster may have too. It cannot change while the guard is installed."""
+    by_region: bool = keyword(False)
+    """The names of the dashboard and of GitHub's role end with the region, because all regions of
+    an account share them. ``init`` sets it. A change would replace both, so ``install`` refuses
+    that."""
 
 
 def looks_secret(name: str, value: str) -> bool:
@@ -336,6 +342,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     _check_task_definition(configuration, origin)
     _check_names(configuration, origin)
     _check_vpc_range(configuration, origin)
+    check_tags(configuration, origin)
 
 
 def _check_count(configuration: Configuration, origin: Origin) -> None:

@@ -51,6 +51,7 @@ class Settings:
     deployment_group: str = _copied("names.deployment_group")
     family: str = _copied("names.family")
     dashboard: str = _copied("names.root", "")
+    by_region: bool = _copied("names.by_region", default=False)
     hook_prefix: str = _copied("names.hook_prefix")
     container: str = _copied("service.container")
     port: int = _copied("service.port")

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Any
+
+from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.guards import InstalledGuard
 from quorumshift.config import Configuration
+from quorumshift.domain.errors import Transient
+from quorumshift.names import Names
 
 
 def obstacles(
@@ -18,6 +23,11 @@ def obstacles(
             f"With this names.by_guard the guard would lose its records; set it to "
             f"{str(own.by_guard).lower()}."
         )
+    if own and own.by_region != names.by_region:
+        yield (
+            "With this names.by_region the guard's dashboard and GitHub's role would get other "
+            f"names; set it to {str(own.by_region).lower()}."
+        )
     for other in (one for one in guards if one.name != names.root):
         if other.covers(names.cluster, written.ecs_services):
             yield (
@@ -27,3 +37,15 @@ def obstacles(
         elif other.store == names.store:
             fix = "Choose another service.name" if names.by_guard else "Set names.by_guard = true"
             yield f"The guard {other.name} has a table and a log named after {names.store}. {fix}."
+
+
+def taken_dashboard(cloudwatch: Any, names: Names, region: str) -> str:
+    """Return a sentence if a new guard's dashboard exists. If CloudWatch does not tell, the stack's
+    creation will."""
+    name = names.dashboard(region)
+    try:
+        cloudwatch.get_dashboard(DashboardName=name)
+    except (ClientError, Transient):
+        return ""
+    fix = "Choose another service.name" if names.by_region else "Set names.by_region = true"
+    return f"The account has a dashboard {name} already, and all regions share that name. {fix}."

@@ -8,6 +8,10 @@ terraform {
 
 provider "aws" {
   max_retries = 1
+
+  default_tags {
+    tags = { Environment = "production" }
+  }
 }
 
 variable "cluster" {}

@@ -93,6 +93,8 @@ def check_deployment(team):
             changes.append(len(down))
     assert changes == [1, 0] * 3, f"so many nodes were down, one after the other: {changes}"
     team.tofu.assert_empty_plan()
+    (stack,) = team.world.client("cloudformation").describe_stacks()["Stacks"]
+    assert {tag["Key"] for tag in stack["Tags"]} == {"Environment", "service"}
     outputs = json.loads(team.tofu.run("output", "-json", "guard"))
     assert outputs.keys() == {
         "deploy_state_machine_arn",

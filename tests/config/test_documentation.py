@@ -73,7 +73,7 @@ EXAMPLES = {
     r".*roles?": ([arn("iam", "role/team/orders", "")], [arn("iam", "user/ada", "")]),
     r"service\.kms_key_variable": (["SEAL_KEY"], ["A=b"]),
     r"adopt\.secrets": (["db", "db#password", f"{SECRET}#password"], ["db#"]),
-    r"names\.(?!repository|by_guard).*": (["Shop_Orders-2"], ["shop/orders", "a" * 101]),
+    r"names\.(?!repository|by_guard|by_region).*": (["Shop_Orders-2"], ["shop/orders", "a" * 101]),
     r"names\.repository": (["shop/orders"], ["Orders", "orders:v1"]),
     r".*certificate": ([CERTIFICATE], [SECRET]),
     r"deployment\.config": (["blue-green", "linear:10%/1m"], ["all at once"]),

@@ -39,6 +39,7 @@ class GuardedAccount(RollingAccount):
     def __init__(self):
         super().__init__(*NODES)
         self.templates, self.gone = {}, set()
+        self.dashboards = set()
 
     def draft(self, file, cluster="main", **replaced):
         """Run ``init``, and replace some words in the file. Returns what it has printed."""
@@ -89,6 +90,9 @@ class GuardedAccount(RollingAccount):
         return answers | {
             "describe_stacks": stacks,
             "get_template": template,
+            "get_dashboard": lambda DashboardName: (
+                {} if DashboardName in self.dashboards else refusal("ResourceNotFound")
+            ),
             "get_function": function,
             "describe_services": services,
         }

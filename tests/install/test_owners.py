@@ -17,6 +17,7 @@ from tests.install.account import GuardedAccount
 SYNTHESIZES = 77
 """What ``install`` ends with here once nothing has refused it."""
 APPROVES = ("[deployment]\n", '[deployment]\napprove = ["before-handover"]\n')
+WITHOUT_REGION = ("by_region = true\n", "")
 AS_BEFORE = ("by_guard = true\n", "")
 
 
@@ -105,6 +106,30 @@ def test_an_installed_guard_keeps_its_names(account, prod, other):
     assert (code, "would lose its records; set it to false" in said) == (4, True)
     account.draft(again := other.with_name("again.toml"))
     assert install(account, again)[0] == SYNTHESIZES
+
+
+@pytest.mark.parametrize("by_region", [True, False])
+def test_an_installed_guard_keeps_its_dashboard_and_its_role(account, prod, other, by_region):
+    installed, changed = (prod, other) if by_region else (other, prod)
+    account.draft(prod)
+    account.draft(other, key=WITHOUT_REGION)
+    account.guard(installed)
+    assert service(guard="db").names.by_region is by_region
+    code, said = install(account, changed)
+    assert (code, f"other names; set it to {str(by_region).lower()}" in said) == (4, True)
+    account.draft(again := other.with_name("again.toml"))
+    assert install(account, again)[0] == SYNTHESIZES
+
+
+def test_a_dashboard_of_the_same_name_is_in_the_way_only_of_an_earlier_file(account, prod, other):
+    account.dashboards.add("db")
+    account.draft(prod)
+    assert install(account, prod)[0] == SYNTHESIZES
+    account.draft(other, key=WITHOUT_REGION)
+    code, said = install(account, other)
+    assert (code, "Set names.by_region = true" in said) == (4, True)
+    account.guard(other)
+    assert install(account, other)[0] == SYNTHESIZES
 
 
 @pytest.mark.parametrize(("command", "there"), [("install", "deploy"), ("uninstall", "destroy")])

@@ -106,7 +106,7 @@ def test_a_companys_tags_role_and_key_reach_aws():
         stacks.apply(prepared)
     (created,), tag = cloudformation.asked("create_stack"), {"Key": "team", "Value": "data"}
     assert (created["RoleARN"], tag in created["Tags"]) == (environment.cloudformation_role, True)
-    assert [one["Tagging"]["TagSet"] for one in s3.asked("put_bucket_tagging")] == [[tag]]
+    assert [tag in one["Tagging"]["TagSet"] for one in s3.asked("put_bucket_tagging")] == [True]
     assert {one["SSEKMSKeyId"] for one in s3.asked("put_object")} == {environment.upload_key}
     PackageBucket(account, "plain", Environment()).put({"key": b""})
     assert s3.asked("put_object")[-1]["ServerSideEncryption"] == "AES256"

@@ -162,7 +162,7 @@ class Company:
         self.edit(cluster, "[deployment]\n", "[deployment]\nnode_bake_seconds = 5\n")
         role = f"{cluster}-cloudformation"
         self.iam.create_role(RoleName=role, AssumeRolePolicyDocument="{}")
-        rules = f'tags = {{ team = "data" }}\ncloudformation_role = "{ROLE.format(role)}"\n'
+        rules = f'tags = {{ Environment = "a" }}\ncloudformation_role = "{ROLE.format(role)}"\n'
         self.edit(cluster, "[raft]\n", f"[environment]\n{rules}\n[raft]\n")
         report = json.loads(self.typed(cluster, "quorumshift doctor --output json", (0, 4)))
         pasted = [line for g in report["groups"] for one in g["checks"] for line in one["commands"]]

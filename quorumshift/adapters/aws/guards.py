@@ -59,6 +59,11 @@ class InstalledGuard:
         return bool(self._variable("GUARD"))
 
     @property
+    def by_region(self) -> bool:
+        """Its ``names.by_region``. A variable that has its default is left out."""
+        return bool(self._variable("BY_REGION"))
+
+    @property
     def store(self) -> str:
         """See ``Names.store``."""
         return self._variable("GUARD") or self._variable("SERVICE")

@@ -179,7 +179,8 @@ def _install(job: _Installer) -> int:
     options, guard = job.options, job.find(job.guard)
     own = job.own_guard(guard)
     warn_of_open_points(options.config)
-    why = _in_the_way(job.service, own) or _failed_checks(job.service, updates=bool(own))
+    why = _in_the_way(job.service, own, has_stack=bool(guard))
+    why = why or _failed_checks(job.service, updates=bool(own))
     if why := why or ("" if own else _lacking_permissions(job.service)):
         return job.end(StackEnding.REFUSED, (), f"Nothing was installed. {why}")
     with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
@@ -195,12 +196,15 @@ def _install(job: _Installer) -> int:
     return _show_locks(job, ending, changes)
 
 
-def _in_the_way(service: Service, own: InstalledGuard | None) -> str:
+def _in_the_way(service: Service, own: InstalledGuard | None, *, has_stack: bool) -> str:
     from quorumshift.adapters.aws.guards import every_guard
-    from quorumshift.install.obstacles import obstacles
+    from quorumshift.install.obstacles import obstacles, taken_dashboard
 
     guards = every_guard(service.client("cloudformation"), service.client("lambda"))
-    return " ".join(obstacles(service.configuration, own, guards))
+    why = " ".join(obstacles(service.configuration, own, guards))
+    if why or has_stack:
+        return why
+    return taken_dashboard(service.client("cloudwatch"), service.names, service.account.region)
 
 
 def _failed_checks(service: Service, *, updates: bool) -> str:

@@ -43,11 +43,14 @@ def alarm_page(arn: str) -> str:
     return _page(arn, path)
 
 
-def dashboard_page(name: str, beside: str) -> str:
-    """The page of a CloudWatch dashboard. ``beside``: the ARN of anything in its region."""
-    return _page(
-        beside, lambda at: f"cloudwatch/home?region={at.region}#dashboards/dashboard/{name}"
-    )
+def dashboard_page(name: str, beside: str, *, by_region: bool) -> str:
+    """The page of a service's dashboard. ``beside``: the ARN of anything in its region."""
+
+    def path(at: _ArnParts) -> str:
+        whole = f"{name}-{at.region}" if by_region else name
+        return f"cloudwatch/home?region={at.region}#dashboards/dashboard/{whole}"
+
+    return _page(beside, path)
 
 
 class _ArnParts(NamedTuple):

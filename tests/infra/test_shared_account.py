@@ -1,0 +1,96 @@
+"""Our tags and names leave room for a team's own, and for those of another region."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from infra.terraform import write_module
+from quorumshift import starter
+from quorumshift.config import load
+from quorumshift.config.reading import as_stored
+from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.domain.messages.console import dashboard_page
+from tests.install.test_template import properties, stack
+from tests.synthesized import GUARDS_NINE, IN_A_COMPANY, ROLLING, SMALLEST, synthesized
+
+APP = """
+import sys
+from quorumshift.cdk import Deployments
+from aws_cdk import App, Tags
+
+app = App(context={"@aws-cdk/core:explicitStackTags": sys.argv[2] == "True"})
+Deployments(app, "Orders", sys.argv[1])
+Tags.of(app).add("Environment", "production")
+Tags.of(app).add("name", "orders")
+app.synth()
+"""
+
+
+def test_a_teams_tag_takes_the_place_of_ours_in_another_case():
+    assert stack({}).tags == {"service": "keeper", "environment": "prod"}
+    assert stack(IN_A_COMPANY).tags == IN_A_COMPANY["environment.tags"]
+
+
+def test_the_bucket_of_terraform_keeps_its_name_whatever_the_tags(tmp_path):
+    write_module(synthesized(ROLLING, IN_A_COMPANY), tmp_path)
+    assert 'bucket_prefix = "staging-guard-"' in (tmp_path / "main.tf").read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("only_on_resources", [False, True])
+def test_the_tags_of_a_teams_app_take_the_place_of_ours(tmp_path, only_on_resources):
+    command = [sys.executable, "-c", APP, SMALLEST, str(only_on_resources)]
+    subprocess.run(command, env={**os.environ, "CDK_OUTDIR": str(tmp_path)}, check=True)
+    keys = set()
+    for artifact in json.loads((tmp_path / "manifest.json").read_text())["artifacts"].values():
+        if artifact["type"] == "aws:cloudformation:stack":
+            keys |= artifact["properties"]["tags"].keys()
+            template = json.loads((tmp_path / artifact["properties"]["templateFile"]).read_text())
+            for resource in template["Resources"].values():
+                if resource["Type"] == "AWS::IAM::Role":
+                    keys |= {tag["Key"] for tag in resource["Properties"]["Tags"]}
+    assert keys == {"Environment", "name", "service"}
+
+
+@pytest.mark.parametrize(
+    ("keys", "says"),
+    [(["Team", "team"], "has Team and team"), ([f"t{n}" for n in range(49)], "51 tags")],
+)
+def test_tags_that_aws_would_refuse_are_refused_in_the_file(keys, says):
+    load(ROLLING, {"environment.tags": dict.fromkeys(keys[1:], "any")})
+    with pytest.raises(InvalidConfiguration, match=says):
+        load(ROLLING, {"environment.tags": dict.fromkeys(keys, "any")})
+
+
+def test_names_for_the_whole_account_have_the_region_only_if_the_file_says_so():
+    def names(keys):
+        return [
+            one[k] for k in ("DashboardName", "RoleName") for one in properties(keys) if k in one
+        ]
+
+    assert names(GUARDS_NINE) == ["nine", "nine-github"]
+    assert names(IN_A_COMPANY) == [
+        {"Fn::Join": ["", [start, {"Ref": "AWS::Region"}]]}
+        for start in ("staging-", "staging-github-")
+    ]
+
+
+def test_a_message_links_to_the_dashboard_of_its_region():
+    machine = "arn:aws:states:eu-west-1:123456789012:stateMachine:shop-deploy"
+    assert dashboard_page("shop", machine, by_region=True).endswith("/dashboard/shop-eu-west-1")
+
+
+@pytest.mark.parametrize(
+    ("server", "engine"), [*((server, "rolling") for server in starter.servers()), ("etcd", "")]
+)
+def test_a_new_file_has_the_region_in_its_names(tmp_path, server, engine):
+    file = tmp_path / starter.CONFIGURATION
+    file.write_bytes(starter.files(server, "shop", engine)[file.name])
+    assert load(file).names.by_region
+
+
+def test_the_stored_configuration_lacks_the_key_that_an_earlier_command_would_refuse():
+    assert as_stored(load(ROLLING, {"names.by_region": True})) == as_stored(load(ROLLING))
