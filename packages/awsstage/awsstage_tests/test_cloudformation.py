@@ -17,7 +17,7 @@ from awsstage.cloudformation import engine
 from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED
 from awsstage.cloudformation.shapes import parameters
 from awsstage.core.loud import NotStaged
-from awsstage.core.world import ACCOUNT, World
+from awsstage.core.world import World
 
 Create = Callable[..., dict[str, str]]
 
@@ -360,7 +360,7 @@ def test_what_another_stack_uses_is_not_removed(world: World) -> None:
     client, name = world.client("cloudformation"), unique("exports")
     export = {"Name": {"Value": name, "Export": {"Name": name}}}
     topics = {"Topic": resource("SNS::Topic", TopicName=name)}
-    user = {"User": resource("SNS::Topic", TopicName={"Fn::ImportValue": name}, DisplayName="x")}
+    user = {"User": resource("SNS::Topic", DisplayName={"Fn::ImportValue": name})}
     whole = json.dumps({"Resources": topics, "Outputs": export})
     client.create_stack(StackName=name, TemplateBody=whole)
     client.create_stack(StackName=f"{name}-user", TemplateBody=json.dumps({"Resources": user}))
@@ -526,15 +526,6 @@ def test_a_name_that_is_taken_fails_the_stack(create, kind, key, more):
     resources = {"Same": resource(kind, **{key: name}, **more)}
     create(resources)
     assert f"{name} already exists" in refused(create, resources)
-
-
-def test_the_dashboard_of_another_region_takes_the_name_too(create):
-    from moto.cloudwatch.models import cloudwatch_backends
-
-    name, body = unique("taken"), '{"widgets": []}'
-    cloudwatch_backends[ACCOUNT]["eu-west-1"].put_dashboard(name, body)
-    page = resource("CloudWatch::Dashboard", DashboardName=name, DashboardBody=body)
-    assert "already exists" in refused(create, {"Page": page})
 
 
 @pytest.mark.parametrize("operation", ["create_stack", "update_stack"])

@@ -10,28 +10,23 @@ from awsstage.core.world import ACCOUNT, REGION
 ROLE = "AWS::IAM::Role"
 
 
-def _backends(service: Any) -> Any:
-    """Return moto's records of a service, by region."""
+def _backend(service: Any, region: str = REGION) -> Any:
+    """Return moto's records of a service."""
     from moto.backends import get_backend
 
-    return get_backend(service)[ACCOUNT]
-
-
-def _dashboards() -> list[str]:
-    """A dashboard's name holds in all regions of an account."""
-    return [name for region in _backends("cloudwatch").values() for name in region.dashboards]
+    return get_backend(service)[ACCOUNT][region]
 
 
 def _topics() -> list[str]:
-    return [topic.name for topic in _backends("sns")[REGION].topics.values()]
+    return [topic.name for topic in _backend("sns").topics.values()]
 
 
 _NAMED: dict[str, tuple[str, Callable[[], Iterable[str]]]] = {
-    "AWS::CloudWatch::Alarm": ("AlarmName", lambda: _backends("cloudwatch")[REGION].alarms),
-    "AWS::CloudWatch::Dashboard": ("DashboardName", _dashboards),
-    "AWS::Events::Rule": ("Name", lambda: _backends("events")[REGION].event_buses["default"].rules),
+    "AWS::CloudWatch::Alarm": ("AlarmName", lambda: _backend("cloudwatch").alarms),
+    "AWS::CloudWatch::Dashboard": ("DashboardName", lambda: _backend("cloudwatch").dashboards),
+    "AWS::Events::Rule": ("Name", lambda: _backend("events").event_buses["default"].rules),
     "AWS::SNS::Topic": ("TopicName", _topics),
-    "AWS::SQS::Queue": ("QueueName", lambda: _backends("sqs")[REGION].queues),
+    "AWS::SQS::Queue": ("QueueName", lambda: _backend("sqs").queues),
 }
 """Type → the property with its name, and the names that exist. The calls that create these would
 overwrite or return what exists, so CloudFormation looks first."""
@@ -52,7 +47,7 @@ def check_tags(resource: Mapping[str, Any], resources: Any) -> None:
         tags = {key: value for key, value in resources.tags.items() if not key.startswith("aws:")}
         tags |= {tag["Key"]: tag["Value"] for tag in _resolved(resource, "Tags", resources) or ()}
         listed = [{"Key": key, "Value": value} for key, value in tags.items()]
-        _backends("iam")["aws"]._tag_verification(listed)
+        _backend("iam", "aws")._tag_verification(listed)
 
 
 def _resolved(resource: Mapping[str, Any], key: str, resources: Any) -> Any:
