@@ -22,9 +22,10 @@ from quorumshift.names import (
     SLACK,
     WAKE,
     WATCHDOG,
+    Names,
     module,
 )
-from quorumshift.states import REPAIR, SAVE_SNAPSHOT, STATES
+from quorumshift.states import OBSERVE, REPAIR, SAVE_SNAPSHOT, STATES
 
 if TYPE_CHECKING:
     from quorumshift.config import Configuration
@@ -77,6 +78,13 @@ class FunctionSpec:
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "module", self.module or module(self.name))
+
+    def log_group(self, names: Names) -> str:
+        """Return its log group. A command names that of a function that it has called in vain, so
+        those have their own."""
+        if self.role and self.name not in (OBSERVE, RECOVER, SAVE_SNAPSHOT):
+            return names.shared_logs
+        return f"/aws/lambda/{names.function(self.name)}"
 
 
 TAG_A_TASK = "ecs:TagResource#task"

@@ -56,7 +56,7 @@ from quorumshift.names import (
     WATCHDOG,
     Names,
 )
-from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
+from quorumshift.states import SAVE_SNAPSHOT
 
 _RUNTIME = lambda_.Runtime.PYTHON_3_12
 _ARCHITECTURES = {"arm64": lambda_.Architecture.ARM_64, "x86_64": lambda_.Architecture.X86_64}
@@ -68,8 +68,6 @@ _UNTIL_NEXT_CALL: Mapping[str, Any] = {
     "max_event_age": Duration.seconds(EVERY_SECONDS),
 }
 """The schedule invokes the periodic reconciler again anyway."""
-_CALLED_BY_COMMANDS = (OBSERVE, RECOVER, SAVE_SNAPSHOT)
-"""Each has its own log group, which a command names when the function fails."""
 _WRITE_LOGS = ("CreateLogStream", "PutLogEvents")
 _SNAPSHOTS = {
     SAVE_SNAPSHOT: ("AbortMultipartUpload", "PutObject"),
@@ -185,13 +183,8 @@ class Functions(Construct):
         waits = raft.settle_deadline_seconds + 2 * raft.stabilisation_seconds if spec.settles else 0
         return min(LONGEST_SECONDS, round(spec.timeout_seconds + waits))
 
-    def _log_group_name(self, spec: FunctionSpec) -> str:
-        if spec.role and spec.name not in _CALLED_BY_COMMANDS:
-            return self._names.shared_logs
-        return f"/aws/lambda/{self._names.function(spec.name)}"
-
     def _log_group(self, spec: FunctionSpec) -> logs.ILogGroup:
-        name = self._log_group_name(spec)
+        name = spec.log_group(self._names)
         if name not in self._log_groups:
             self._log_groups[name] = logs.LogGroup(
                 self,
@@ -228,7 +221,8 @@ class Functions(Construct):
             actions += NETWORK_INTERFACES
             actions += READ_SECRET if self._configuration.secrets_of_functions else ()
         statements = self._grants.statements([*actions, *TRACING])
-        streams = [arns.log_streams(one) for one in sorted({*map(self._log_group_name, users)})]
+        groups = {user.log_group(self._names) for user in users}
+        streams = [arns.log_streams(group) for group in sorted(groups)]
         statements += [allow(f"logs:{verb}", *streams) for verb in _WRITE_LOGS]
         if in_vpc:
             functions = [arns.function(spec.name) for spec in users]

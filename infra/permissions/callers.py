@@ -108,13 +108,18 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "cloudformation:DescribeStacks DescribeStackEvents ListStackResources CreateStack "
         "CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet DeleteStack "
         "UpdateTerminationProtection GetTemplate s3:CreateBucket PutBucketTagging ListBucket "
-        "PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups",
+        "PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups "
+        "cloudwatch:GetDashboard",
         ("doctor", "unlock"),
         "The bucket is `<name>-guard-<account>-<region>`. CloudFormation creates roles, functions "
         "and the other resources with your credentials, or with "
         "`environment.cloudformation_role`. `quorumshift policy install` prints the whole policy.",
     ),
-    ("policy",): Needs("cloudformation:GetTemplate", note="Only with `--guard`."),
+    ("policy",): Needs(
+        "cloudformation:GetTemplate ListStackResources ecs:DescribeServices DescribeTaskDefinition",
+        note="The first only with `--guard`. Without the others it says what the "
+        "[policy](policies.md) does not name.",
+    ),
     ("probe",): Needs(
         "iam:CreateRole PutRolePolicy PassRole ListRolePolicies DeleteRolePolicy DeleteRole "
         "lambda:CreateFunction UpdateFunctionConfiguration DeleteFunction "

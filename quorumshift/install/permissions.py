@@ -38,7 +38,7 @@ def _is_denied(iam: Any, principal: str, creation: Creation, region: str) -> boo
     results = iam.simulate_principal_policy(
         PolicySourceArn=principal,
         ActionNames=[creation.first],
-        ResourceArns=[creation.resources[0].replace("*", "x")],
+        ResourceArns=[creation.resources[0].replace("*", "x").replace("?", "x")],
         ContextEntries=[{**where, "ContextKeyValues": [region]}],
     )["EvaluationResults"]
     return any(

@@ -1,226 +1,254 @@
-"""Writes the IAM policies for installing one guard, and for being on call for it."""
+"""Writes the IAM policies for installing one guard, and for being on call for it.
+
+docs/policies.md names all that they reach beyond that guard.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from quorumshift.config import Configuration
 from quorumshift.config.settings import evidence_group, guard_table
+from quorumshift.install.arns import GuardArns
+from quorumshift.install.key import MANAGE
+from quorumshift.install.lookups import LookedUp
 from quorumshift.names import KEEP, RECONCILE
 from quorumshift.states import OBSERVE
 
 Json = dict[str, Any]
 INSTALL, ON_CALL, CLOUDFORMATION = ("install", "on-call", "cloudformation")
-_KEPT_OF_A_NAME = 24
-"""CloudFormation cuts the stack's name short in the names that it generates."""
+_OUR_TAGS = {"ForAllValues:StringLike": {"aws:TagKeys": "quorumshift:*"}}
+_ANY = ["*"]
 
 
 class Creation(NamedTuple):
-    """What CloudFormation needs for the resources of one AWS service. ``first``: the action that
-    creates one. ``actions``: all of them, on ``resources``."""
+    """What CloudFormation needs for the resources of one kind. ``first``: the action that creates
+    one. ``actions``: all of them, on ``resources``."""
 
     first: str
     actions: str
-    resources: tuple[str, ...]
+    resources: list[str]
 
 
-@dataclass(frozen=True, slots=True)
 class Policies:
-    """``prefix``: any ARN of the account and region, as ``Account.arn`` makes it."""
+    """``prefix``: any ARN of the account and region, as ``Account.arn`` makes it.
 
-    configuration: Configuration
-    prefix: str
+    An action applies only to the ARNs of its own AWS service. So several services can share a
+    statement, which saves some of the characters that IAM allows.
+    """
+
+    def __init__(
+        self, configuration: Configuration, prefix: str, looked_up: LookedUp | None = None
+    ) -> None:
+        self.configuration = configuration
+        self.prefix = prefix
+        self._looked_up = looked_up or LookedUp()
+        self._names = configuration.names
+        self._arns = GuardArns(configuration, prefix)
 
     def of(self, kind: str) -> Json:
         """Return the policy document of one of the three kinds."""
-        statements = {INSTALL: self._install, ON_CALL: self._on_call, CLOUDFORMATION: self._stack}
-        return {"Version": "2012-10-17", "Statement": statements[kind]()}
+        kinds = {INSTALL: self._install, ON_CALL: self._on_call, CLOUDFORMATION: self._stack}
+        statements = [statement for statement in kinds[kind]() if statement["Resource"]]
+        return {"Version": "2012-10-17", "Statement": statements}
 
     def creations(self) -> list[Creation]:
-        """Return what the stack's resources need."""
-        names, arn = self.configuration.names, self._arn
-        root, generated = names.root, f"{names.stack[:_KEPT_OF_A_NAME]}*"
-        functions = (f"function:{root}-*", f"layer:{root}-libraries*")
-        logs = (f"/aws/*/{root}-*", f"/aws/*/{root}:*", f"/quorumshift/{names.store}/*")
-        watching = (f"alarm:{root}-*", f"dashboard/{root}")
+        """Return what the stack's named resources need."""
+        names, arns = self._names, self._arns
+        logs = [group + end for group in arns.log_groups() for end in (":*", "")]
+        topic = arns.of("sns", "{}", names.topic, f"{names.topic}:*")
         return [
-            Creation(
-                "iam:CreateRole", "iam:*Role*", (self._role(generated), self._role(f"{root}-*"))
-            ),
-            Creation(
-                "lambda:CreateFunction", "lambda:*", tuple(arn("lambda", n) for n in functions)
-            ),
-            Creation("logs:CreateLogGroup", "logs:*", tuple(map(self._log_group, logs))),
-            Creation("states:CreateStateMachine", "states:*", (self._machine("*"),)),
-            Creation("events:PutRule", "events:*", (arn("events", f"rule/{root}-*"),)),
-            Creation(
-                "scheduler:CreateSchedule",
-                "scheduler:*",
-                (arn("scheduler", f"schedule/default/{root}-*"),),
-            ),
-            Creation("sqs:CreateQueue", "sqs:*", (arn("sqs", f"{root}-*"),)),
-            Creation("sns:CreateTopic", "sns:*", (arn("sns", f"{names.topic}*"),)),
-            Creation(
-                "dynamodb:CreateTable",
-                "dynamodb:*",
-                (arn("dynamodb", f"table/quorumshift-{names.store}-*"),),
-            ),
-            Creation(
-                "cloudwatch:PutMetricAlarm",
-                "cloudwatch:*",
-                (arn("cloudwatch", watching[0]), arn("cloudwatch", watching[1], region="")),
-            ),
+            Creation("iam:CreateRole", "iam:*Role*", arns.roles()),
+            Creation("lambda:CreateFunction", "lambda:*", arns.functions() + arns.versions()),
+            Creation("logs:CreateLogGroup", "logs:*", logs),
+            Creation("states:CreateStateMachine", "states:*", arns.machines()),
+            Creation("events:PutRule", "events:*", arns.rules()),
+            Creation("scheduler:CreateSchedule", "scheduler:*", arns.schedules()),
+            Creation("sqs:CreateQueue", "sqs:*", arns.of("sqs", "{}", names.undelivered)),
+            Creation("sns:CreateTopic", "sns:*", topic),
+            Creation("dynamodb:CreateTable", "dynamodb:*", arns.tables()),
+            Creation("cloudwatch:PutMetricAlarm", "cloudwatch:*", arns.alarms()),
+            Creation("cloudwatch:PutDashboard", "cloudwatch:*", arns.dashboard()),
         ]
 
-    def _stack(self) -> list[Json]:
-        """AWS makes the ids of keys and security groups, so no name can limit those."""
-        names, keys = self.configuration.names, self.configuration
-        found = [_allow(one.actions, *one.resources) for one in self.creations()]
-        found.append(_allow("s3:GetObject", f"{self._bucket}/*"))
-        if keys.raft.snapshot_days:
-            found.append(_allow("s3:*", self._s3(f"{names.stack[:_KEPT_OF_A_NAME]}*")))
-        if keys.build.repository:
-            found.append(_allow("codebuild:*", self._arn("codebuild", f"project/{names.project}")))
-        if key := keys.environment.upload_key:
-            found.append(_allow("kms:Decrypt", key))
-        ours = {"StringEquals": {"aws:ResourceTag/service": names.root}}
-        return [
-            *found,
-            _allow("kms:*", self._arn("kms", "key/*")) | {"Condition": ours},
-            _allow(
-                "kms:CreateKey TagResource ec2:Describe* GetSecurityGroupsForVpc CreateTags "
-                "CreateSecurityGroup DeleteSecurityGroup AuthorizeSecurityGroup* "
-                "RevokeSecurityGroup* logs:Describe* states:ValidateStateMachineDefinition",
-                "*",
-            ),
-        ]
+    def _stack(self) -> Iterator[Json]:
+        arns, creations = self._arns, self.creations()
+        yield _allow(
+            " ".join(creation.actions for creation in creations),
+            [arn for creation in creations for arn in creation.resources],
+        )
+        yield _allow("s3:GetObject", arns.packages("{}/*"))
+        yield _allow("s3:*", arns.snapshots())
+        yield _allow("codebuild:*", arns.project())
+        yield from self._upload_key("kms:Decrypt")
+        yield _allow(MANAGE, arns.of("kms", "key/{}", *self._looked_up.keys))
+        yield from self._security_groups()
+        yield _allow(
+            "kms:CreateKey TagResource DescribeKey ec2:DescribeSecurityGroup* DescribeSubnets "
+            "DescribeVpcs DescribeInstances DescribeNetworkInterfaces GetSecurityGroupsForVpc "
+            "logs:DescribeLogGroups Describe*Policies states:ValidateStateMachineDefinition",
+            _ANY,
+        )
 
-    def _install(self) -> list[Json]:
-        """It names no ECS service: with nine of them it would be larger than IAM allows."""
-        names, environment = self.configuration.names, self.configuration.environment
-        role, key = environment.cloudformation_role, environment.upload_key
-        return [
-            *([_allow("iam:PassRole", role)] if role else self._stack()),
-            *([_allow("kms:GenerateDataKey Decrypt", key)] if key else []),
-            _allow("cloudformation:*", self._arn("cloudformation", f"stack/{names.root}-*")),
-            _allow(
-                "s3:CreateBucket PutBucketTagging ListBucket PutObject GetObject DeleteObject "
-                "DeleteBucket",
-                self._bucket,
-                f"{self._bucket}/*",
-            ),
-            _allow("lambda:InvokeFunction", self._function(KEEP)),
-            *self._reading(),
-            *self._unlocking([self._arn("ecs", f"service/{names.cluster}/*")]),
-        ]
+    def _upload_key(self, actions: str) -> Iterator[Json]:
+        """The team's key may protect other data too. S3 names the object or its bucket."""
+        if key := self.configuration.environment.upload_key:
+            ours = self._arns.packages() + self._arns.packages("{}/*")
+            yield _allow(actions, [key], {"StringLike": {"kms:EncryptionContext:aws:s3:arn": ours}})
 
-    def _on_call(self) -> list[Json]:
-        names, adopt, arn = self.configuration.names, self.configuration.adopt, self._arn
+    def _security_groups(self) -> Iterator[Json]:
+        """Ours has a tag that only CloudFormation can set. AmazonECS_FullAccess goes by it too."""
+        adopt, arns = self.configuration.adopt, self._arns
+        if adopt.service and (
+            adopt.functions_security_group or not self.configuration.reaches_nodes
+        ):
+            return
+        groups = arns.of("ec2", "security-group/{}", "*")
+        # Each of these calls must be allowed on its group too.
+        beside = arns.of("ec2", "{}", f"vpc/{adopt.vpc or '*'}", "security-group-rule/*")
+        yield _allow("ec2:CreateSecurityGroup AuthorizeSecurityGroup*", beside)
+        yield _allow("ec2:CreateSecurityGroup CreateTags", groups)
+        ours = {"StringEquals": {"ec2:ResourceTag/aws:cloudformation:stack-name": self._stacks}}
+        yield _allow("ec2:*SecurityGroup* DeleteTags", groups, ours)
+        of_tasks = filter(None, (adopt.tasks_security_group, *adopt.other_security_groups))
+        yield _allow("ec2:*SecurityGroupIngress", arns.of("ec2", "security-group/{}", *of_tasks))
+
+    @property
+    def _stacks(self) -> list[str]:
+        others = () if self.configuration.adopt.service else ("network", "service")
+        return [self._names.stack, *(f"{self._names.root}-{part}" for part in others)]
+
+    def _install(self) -> Iterator[Json]:
+        arns = self._arns
+        if role := self.configuration.environment.cloudformation_role:
+            yield _passing([role], "cloudformation")
+            yield _allow("cloudwatch:GetDashboard", arns.dashboard())
+            yield from self._using_the_guard(KEEP)
+        else:
+            yield from self._stack()
+        yield from self._upload_key("kms:GenerateDataKey Decrypt")
+        yield _allow("cloudformation:*", arns.of("cloudformation", "stack/{}/*", *self._stacks))
+        yield _allow(
+            "s3:CreateBucket PutBucketTagging ListBucket PutObject GetObject DeleteObject "
+            "DeleteBucket",
+            arns.packages() + arns.packages("{}/*"),
+        )
+        yield from self._reading()
+        yield self._on_tasks("ecs:UpdateTaskProtection")
+        yield self._tagging()
+
+    def _on_call(self) -> Iterator[Json]:
+        names, adopt, arns = self._names, self.configuration.adopt, self._arns
+        yield from self._reading()
+        yield from self._using_the_guard()
+        yield self._on_tasks("ecs:UpdateTaskProtection StopTask")
+        yield self._tagging()
+        yield _allow(
+            "ecs:UpdateService StopServiceDeployment "
+            "states:StartExecution StopExecution cloudformation:GetTemplate ecr:BatchGetImage "
+            "logs:GetLogEvents",
+            [
+                *arns.services(),
+                *arns.services("service-deployment/{}/*"),
+                *arns.of("states", "stateMachine:{}", names.deploy, names.handover),
+                *arns.executions(),
+                *arns.of("cloudformation", "stack/{}/*", names.stack),
+                *arns.of("ecr", "repository/{}", names.repository),
+                *arns.of("logs", "log-group:{}", *self._looked_up.streams),
+            ],
+        )
+        families = arns.of("ecs", "task-definition/{}:*", *(self._looked_up.families or _ANY))
+        yield _allow("ecs:RegisterTaskDefinition TagResource", families)
         roles = [*filter(None, (adopt.task_role, adopt.execution_role, *adopt.other_roles))]
-        roles = roles if adopt.service else [self._role(f"{names.root[:_KEPT_OF_A_NAME]}*")]
-        to_tasks = {"StringEquals": {"iam:PassedToService": "ecs-tasks.amazonaws.com"}}
-        deployments = arn("ecs", f"service-deployment/{names.cluster}/*")
-        found = [
-            *self._reading(),
-            *self._unlocking(self._services),
-            _allow("states:StartExecution StopExecution", *self._executions),
-            _allow("ecs:UpdateService StopServiceDeployment", *self._services, deployments),
-            _allow("ecs:StopTask", self._tasks),
-            _allow("ecs:RegisterTaskDefinition", "*"),
-            _allow("ecs:TagResource", arn("ecs", "task-definition/*")),
-            *([_allow("iam:PassRole", *roles) | {"Condition": to_tasks}] if roles else []),
-        ]
-        if self.configuration.cluster.services:
-            return found
-        # `replace` suspends the scaling of a service that runs all nodes.
-        scaling = "application-autoscaling:*ScalableTarget* *TagResource UntagResource List*"
+        if not adopt.service:
+            roles = arns.generated_roles(f"{names.root}-service")
+        yield _passing(roles, "ecs-tasks")
+        if not self.configuration.cluster.services:
+            yield from self._scaling()
+
+    def _scaling(self) -> Iterator[Json]:
+        """``replace`` suspends the scaling of a service that runs all nodes."""
+        of_ecs = {"StringEquals": {"application-autoscaling:service-namespace": "ecs"}}
+        yield _allow("application-autoscaling:RegisterScalableTarget", _ANY, of_ecs)
+        tagging = "application-autoscaling:TagResource UntagResource ListTagsForResource"
+        yield _allow(tagging, _ANY, _OUR_TAGS)
         via = {"Bool": {"aws:ViaAWSService": "true"}}
-        alarms = _allow("cloudwatch:PutMetricAlarm DeleteAlarms", "*") | {"Condition": via}
-        return [*found, _allow(scaling, "*"), alarms]
+        yield _allow("cloudwatch:PutMetricAlarm DeleteAlarms", _ANY, via)
 
-    def _reading(self) -> list[Json]:
-        """For ``status``, ``list``, ``report`` and ``doctor``."""
-        return [
-            _allow(
-                "ecs:Describe* List* GetTaskProtection ec2:Describe* ecr:Describe* BatchGetImage "
-                "cloudformation:DescribeStacks cloudwatch:DescribeAlarms lambda:GetFunction "
-                "GetFunctionConfiguration GetAccountSettings logs:GetLogEvents DescribeLogGroups "
-                "application-autoscaling:Describe* iam:GetRole SimulatePrincipalPolicy "
-                "ListOpenIDConnectProviders kms:DescribeKey GetKeyPolicy "
-                "secretsmanager:DescribeSecret servicequotas:GetServiceQuota scheduler:GetSchedule "
-                "sns:GetTopicAttributes ListSubscriptionsByTopic codebuild:BatchGetProjects "
-                "events:DescribeRule elasticloadbalancing:Describe* s3:GetBucketPublicAccessBlock",
-                "*",
-            ),
-            _allow("ssm:GetParameter", self._arn("ssm", "parameter/cdk-bootstrap/*")),
-            _allow(
-                "cloudformation:GetTemplate",
-                self._arn("cloudformation", f"stack/{self.configuration.names.stack}/*"),
-            ),
-            _allow("states:Describe* ListExecutions GetExecutionHistory", *self._executions),
-            _allow("lambda:InvokeFunction", self._function(OBSERVE)),
-        ]
+    def _reading(self) -> Iterator[Json]:
+        """``init``, ``doctor`` and ``list`` describe what the configuration does not name."""
+        arns = self._arns
+        yield _allow(
+            "ecs:Describe* List* GetTaskProtection ec2:DescribeInstances DescribeNatGateways "
+            "DescribeRouteTables DescribeSecurityGroups DescribeSubnets DescribeVpc* "
+            "ecr:DescribeImages DescribeRepositories cloudformation:DescribeStacks "
+            "cloudwatch:DescribeAlarms lambda:GetAccountSettings logs:DescribeLogGroups "
+            "application-autoscaling:Describe* iam:GetRole SimulatePrincipalPolicy "
+            "ListOpenIDConnectProviders kms:DescribeKey GetKeyPolicy secretsmanager:DescribeSecret "
+            "servicequotas:GetServiceQuota elasticloadbalancing:Describe*",
+            _ANY,
+        )
+        functions = arns.of("lambda", "function:{}", "*-observe")
+        for name in self.configuration.functions_of_checks:
+            functions += (
+                [name] if name.startswith("arn:") else arns.of("lambda", "function:{}", name)
+            )
+        yield _allow(
+            "lambda:GetFunction ssm:GetParameter states:DescribeExecution GetExecutionHistory",
+            [
+                *functions,
+                *arns.of("ssm", "parameter/{}", "cdk-bootstrap/*"),
+                *arns.executions(),
+            ],
+        )
 
-    def _unlocking(self, services: list[str]) -> list[Json]:
-        store = self.configuration.names.store
-        return [
-            _allow("ecs:TagResource UntagResource", *services, self._tasks),
-            _allow("ecs:UpdateTaskProtection", self._tasks),
-            _allow(
-                "dynamodb:GetItem PutItem", self._arn("dynamodb", f"table/{guard_table(store)}")
-            ),
-            _allow(
-                "logs:CreateLogStream PutLogEvents", self._log_group(f"{evidence_group(store)}:*")
-            ),
-            _allow("lambda:InvokeFunction", self._function(RECONCILE)),
-        ]
+    def _using_the_guard(self, *invoked: str) -> Iterator[Json]:
+        """What the commands do with the stack's resources. Whoever may create those has it."""
+        names, arns = self._names, self._arns
+        yield _allow("lambda:InvokeFunction", arns.functions(OBSERVE, RECONCILE, *invoked))
+        yield _allow(
+            "lambda:GetFunction states:DescribeStateMachine ListExecutions dynamodb:GetItem "
+            "PutItem logs:GetLogEvents CreateLogStream PutLogEvents sns:GetTopicAttributes "
+            "ListSubscriptionsByTopic scheduler:GetSchedule codebuild:BatchGetProjects "
+            "s3:GetBucketPublicAccessBlock",
+            [
+                *arns.functions(),
+                *arns.machines(),
+                *arns.of("dynamodb", "table/{}", guard_table(names.store)),
+                *arns.of("logs", "log-group:{}:*", evidence_group(names.store)),
+                *arns.of("sns", "{}", names.topic),
+                *arns.of("scheduler", "schedule/default/{}", names.canary),
+                *arns.project(),
+                *arns.snapshots(),
+            ],
+        )
 
-    def _arn(self, service: str, resource: str, region: str | None = None) -> str:
-        _, partition, _, own, account, *_ = self.prefix.split(":")
-        return f"arn:{partition}:{service}:{own if region is None else region}:{account}:{resource}"
+    def _on_tasks(self, actions: str) -> Json:
+        """A task's ARN names only its cluster. Only ECS's managed tag names its service."""
+        ours = {"aws:ResourceTag/aws:ecs:serviceName": list(self.configuration.ecs_services)}
+        return _allow(actions, self._tasks, {"StringEqualsIfExists": ours})
 
-    def _role(self, name: str) -> str:
-        return self._arn("iam", f"role/{name}", region="")
-
-    def _log_group(self, name: str) -> str:
-        return self._arn("logs", f"log-group:{name}")
-
-    def _function(self, name: str) -> str:
-        return self._arn("lambda", f"function:{self.configuration.names.function(name)}")
-
-    def _machine(self, name: str) -> str:
-        return self._arn("states", f"stateMachine:{self.configuration.names.root}-{name}")
-
-    def _s3(self, name: str) -> str:
-        return f"arn:{self.prefix.split(':')[1]}:s3:::{name}"
-
-    @property
-    def _bucket(self) -> str:
-        region, account = self.prefix.split(":")[3:5]
-        return self._s3(f"{self.configuration.names.root}-guard-{account}-{region}")
+    def _tagging(self) -> Json:
+        return _allow(
+            "ecs:TagResource UntagResource", self._arns.services() + self._tasks, _OUR_TAGS
+        )
 
     @property
-    def _executions(self) -> list[str]:
-        names = self.configuration.names
-        machines = (names.deploy, names.handover, names.pings)
-        kinds = ("stateMachine:{}", "execution:{}:*")
-        return [self._arn("states", kind.format(one)) for one in machines for kind in kinds]
-
-    @property
-    def _services(self) -> list[str]:
-        cluster = self.configuration.names.cluster
-        return [self._arn("ecs", f"service/{cluster}/{n}") for n in self.configuration.ecs_services]
-
-    @property
-    def _tasks(self) -> str:
-        return self._arn("ecs", f"task/{self.configuration.names.cluster}/*")
+    def _tasks(self) -> list[str]:
+        return self._arns.of("ecs", "task/{}/*", self._names.cluster)
 
 
-def _allow(actions: str, *resources: str) -> Json:
+def _passing(roles: list[str], service: str) -> Json:
+    only_to = {"StringEquals": {"iam:PassedToService": f"{service}.amazonaws.com"}}
+    return _allow("iam:PassRole", roles, only_to)
+
+
+def _allow(actions: str, resources: list[str], condition: Json | None = None) -> Json:
     """``actions``: separated by spaces. One without a prefix has that of the one before it."""
-    return {"Effect": "Allow", "Action": [*_prefixed(actions.split())], "Resource": [*resources]}
+    each_once = list(dict.fromkeys(_prefixed(actions.split())))
+    statement: Json = {"Effect": "Allow", "Action": each_once, "Resource": resources}
+    return statement | {"Condition": condition} if condition else statement
 
 
 def _prefixed(words: Iterable[str]) -> Iterable[str]:

@@ -4,17 +4,26 @@ from __future__ import annotations
 
 import fnmatch
 import json
+from unittest import mock
 
 import pytest
 from policy_sentry.shared.iam_data import get_service_prefix_data
 
+from awsstage.iam.simulator import SimulatorEngine
 from infra.permissions.callers import COMMANDS, ROLLING
 from quorumshift.config import load
 from quorumshift.doctor.diagnose import all_queries
+from quorumshift.guard.decisions import unlocking
+from quorumshift.install.key import for_creator, kept_from, with_statements
+from quorumshift.install.lookups import LookedUp
+from quorumshift.install.parts import parts_of
 from quorumshift.install.permissions import denied_actions
 from quorumshift.install.policies import Policies
 from tests import synthesized
 from tests.adapters.aws.api import Api, refusal
+from tests.cli.accounts import ACCOUNT
+from tests.cli.test_adoption import run
+from tests.install.account import GuardedAccount
 from tests.install.test_template import stack
 
 PREFIX = "arn:aws::us-east-1:123456789012:"
@@ -28,30 +37,53 @@ NAMED = {
     "TopicName": ("sns:CreateTopic", "{}"),
     "TableName": ("dynamodb:CreateTable", "table/{}"),
     "AlarmName": ("cloudwatch:PutMetricAlarm", "alarm:{}"),
+    "DashboardName": ("cloudwatch:PutDashboard", "dashboard/{}"),
+    "RoleName": ("iam:CreateRole", "role/{}"),
+    "Project": ("codebuild:CreateProject", "project/{}"),
     "Rule": ("events:PutRule", "rule/{}"),
     "Schedule": ("scheduler:CreateSchedule", "schedule/default/{}"),
 }
 
 
-def policies(keys):
-    return Policies(load(synthesized.ROLLING, keys), PREFIX)
+KINDS = ["install", "on-call", "cloudformation"]
+LOOKED_UP = LookedUp(("ours",), ("zk-1", "zk-2"), ("/ecs/shared:log-stream:zk/app/*",))
+STACK_TAG = "ec2:ResourceTag/aws:cloudformation:stack-name"
+SERVICE_TAG = "aws:ResourceTag/aws:ecs:serviceName"
 
 
-def allows(policy, action, resource=None):
-    def fits(value, patterns):
-        return value is None or any(fnmatch.fnmatchcase(value, one) for one in patterns)
+def policies(keys, looked_up=LOOKED_UP):
+    return Policies(load(synthesized.ROLLING, keys), PREFIX, looked_up)
 
-    return any(
-        fits(action, s["Action"]) and fits(resource, s["Resource"]) for s in policy["Statement"]
-    )
+
+def arn_for(action, resource):
+    service = action.partition(":")[0]
+    region = "" if service in ("iam", "s3") or resource.startswith("dashboard/") else "us-east-1"
+    return f"arn:aws:{service}:{region}:{'' if service == 's3' else '123456789012'}:{resource}"
+
+
+def allows(policy, action, resource=None, context=None):
+    """Without a resource: whether the action is allowed on any."""
+    if resource is None:
+        patterns = (one for statement in policy["Statement"] for one in statement["Action"])
+        return any(fnmatch.fnmatchcase(action, one) for one in patterns)
+    given = {key: [value] for key, value in (context or {}).items()}
+    with mock.patch("awsstage.iam.simulator.policies_of", return_value=[json.dumps(policy)]):
+        result = SimulatorEngine().result("role", action, arn_for(action, resource), given)
+    return result["EvalDecision"] == "allowed"
+
+
+def grants(*documents):
+    statements = (statement for policy in documents for statement in policy["Statement"])
+    return [one | {"Resource": arn} for one in statements for arn in one["Resource"]]
 
 
 @pytest.mark.parametrize("keys", KEYS)
-@pytest.mark.parametrize("kind", ["install", "on-call", "cloudformation"])
+@pytest.mark.parametrize("kind", KINDS)
 def test_each_action_exists_and_iam_takes_the_size(kind, keys):
     policy = policies(keys).of(kind)
-    inline = (kind, keys) == ("on-call", synthesized.GUARDS_NINE)  # all names are the longest
-    assert len(json.dumps(policy, separators=(",", ":"))) <= (10240 if inline else 6144)
+    parts = parts_of(policy)
+    assert max(len(json.dumps(one, separators=(",", ":"))) for one in parts) <= 6144
+    assert grants(*parts) == grants(policy)
     for action in {one for statement in policy["Statement"] for one in statement["Action"]}:
         service, _, name = action.partition(":")
         assert fnmatch.filter(get_service_prefix_data(service)["privileges"], name), action
@@ -66,14 +98,16 @@ def needed(*verbs):
 
 
 def test_on_call_has_what_the_operating_commands_need_and_cannot_change_the_guard():
-    policy = policies(synthesized.GUARDS_ONE | ROLE).of("on-call")
+    more = {"raft.snapshot_days": 1, "build.repository": "https://github.com/owner/name"}
+    policy = policies(synthesized.GUARDS_ONE | ROLE | more).of("on-call")
     verbs = ("watch", "report", "status", "list", "deploy", "stop", "approve", "replace", "unlock")
     assert [one for one in {*needed(*verbs), *ROLLING.each()} if not allows(policy, one)] == []
     assert not any(allows(policy, one) for one in ("cloudformation:DeleteStack", "iam:CreateRole"))
 
 
-def test_install_has_what_its_commands_need():
-    policy = policies(synthesized.IN_A_COMPANY).of("install")
+@pytest.mark.parametrize("keys", [{}, {"environment.cloudformation_role": synthesized.HOOK_ROLE}])
+def test_install_has_what_its_commands_need(keys):
+    policy = policies(synthesized.GUARDS_NINE | keys).of("install")
     assert [
         one for one in needed("init", "install", "status", "unlock") if not allows(policy, one)
     ] == []
@@ -91,10 +125,128 @@ def test_cloudformation_may_create_each_resource_of_the_stack_and_none_of_anothe
             kind
         )
         for key, name in one.get("Properties", {}).items():
+            if isinstance(name, dict) and key in ("DashboardName", "RoleName"):
+                name = name["Fn::Join"][1][0] + "us-east-1"
             if (known := NAMED.get(kind if key == "Name" else key)) and isinstance(name, str):
-                arn = f"arn:aws:{prefix}:us-east-1:123456789012:{known[1]}"
-                assert allows(policy, known[0], arn.format(name)), name
-                assert not allows(policy, known[0], arn.format("theirs"))
+                action, form = known
+                assert allows(policy, action, form.format(name)), name
+                assert not allows(policy, action, form.format(f"{name}-theirs"))
+
+
+@pytest.mark.parametrize(
+    ("action", "resource", "context"),
+    [
+        *(
+            (f"kms:{verb}", "key/theirs", {"aws:ResourceTag/service": "keeper"})
+            for verb in ("Decrypt", "PutKeyPolicy", "ScheduleKeyDeletion")
+        ),
+        ("kms:Decrypt", "key/upload", {"kms:EncryptionContext:aws:s3:arn": "arn:aws:s3:::data"}),
+        ("ec2:DeleteSecurityGroup", "security-group/sg-0123456789abcdef0", {}),
+        ("ec2:RevokeSecurityGroupEgress", "security-group/sg-1", {STACK_TAG: "keeper-service"}),
+        ("ec2:AuthorizeSecurityGroupIngress", "security-group/sg-1", {}),
+        ("ec2:CreateTags", "instance/i-1", {}),
+        ("ec2:DescribeInstanceAttribute", "instance/i-1", {}),
+        ("iam:DeleteRole", "role/keeper-task", {}),
+        ("iam:DeleteRole", "role/keeper-deployment-role", {}),
+        ("cloudformation:DeleteStack", "stack/keeper-service/1", {}),
+        ("cloudformation:DeleteStack", "stack/keeper-staging-deployment/1", {}),
+        ("lambda:GetFunction", "function:keeper-backup", {}),
+        ("logs:GetLogEvents", "log-group:/ecs/shared:log-stream:billing/app/1", {}),
+        ("logs:DeleteLogGroup", "log-group:/aws/ecs/keeper:*", {}),
+        ("dynamodb:PutItem", "table/quorumshift-keeper-staging-guard", {}),
+        ("s3:DeleteBucket", "keeper-deployment-artifacts", {}),
+        ("ecr:BatchGetImage", "repository/billing", {}),
+        ("ecs:StopTask", "task/shared/1", {SERVICE_TAG: "billing"}),
+        ("ecs:UpdateTaskProtection", "task/shared/1", {SERVICE_TAG: "billing"}),
+        ("ecs:TagResource", "service/shared/billing", {"aws:TagKeys": "quorumshift:unlocked"}),
+        ("ecs:UntagResource", "service/shared/zk-1", {"aws:TagKeys": "team"}),
+        ("ecs:StopServiceDeployment", "service-deployment/shared/billing/1", {}),
+        ("ecs:RegisterTaskDefinition", "task-definition/billing:*", {}),
+        ("application-autoscaling:DeregisterScalableTarget", "scalable-target/1", {}),
+    ],
+)
+def test_no_policy_reaches_what_is_the_teams(action, resource, context):
+    keys = {"raft.snapshot_days": 1, "environment.upload_key": arn_for("kms", "key/upload")}
+    for guard in (policies(keys), policies(keys | {"cluster.services": []})):
+        assert [kind for kind in KINDS if allows(guard.of(kind), action, resource, context)] == []
+
+
+@pytest.mark.parametrize(
+    ("kind", "action", "resource", "context"),
+    [
+        ("install", "kms:ScheduleKeyDeletion", "key/ours", {}),
+        (
+            "install",
+            "ec2:DeleteSecurityGroup",
+            "security-group/1",
+            {STACK_TAG: "keeper-deployment"},
+        ),
+        ("install", "ec2:RevokeSecurityGroupIngress", "security-group/sg-0123456789abcdef0", {}),
+        ("install", "iam:PassRole", "role/keeper-deployment-KeeperRoleEFECB23C-1a2B3c4D5e6F", {}),
+        ("install", "s3:CreateBucket", "keeper-deployment-snapshotbucketef976a51-1a2b3c4d5e6f", {}),
+        ("install", "lambda:PutFunctionEventInvokeConfig", "function:keeper-keep:$LATEST", {}),
+        ("install", "lambda:GetFunction", "function:another-guard-observe", {}),
+        ("on-call", "logs:GetLogEvents", "log-group:/ecs/shared:log-stream:zk/app/1", {}),
+        ("on-call", "logs:GetLogEvents", "log-group:/quorumshift/keeper/evidence:log-stream:a", {}),
+        ("on-call", "ecs:UpdateTaskProtection", "task/shared/1", {}),
+        ("on-call", "ecs:StopTask", "task/shared/1", {SERVICE_TAG: "zk-2"}),
+        ("on-call", "ecs:TagResource", "service/shared/zk-3", {"aws:TagKeys": unlocking.TAG}),
+        ("on-call", "ecs:StopServiceDeployment", "service-deployment/shared/zk-2/1", {}),
+        ("on-call", "ecs:RegisterTaskDefinition", "task-definition/zk-2:*", {}),
+        ("on-call", "states:StopExecution", "execution:keeper-deploy:1", {}),
+    ],
+)
+def test_a_policy_reaches_what_is_the_guards(kind, action, resource, context):
+    assert allows(policies({"raft.snapshot_days": 1}).of(kind), action, resource, context)
+
+
+@pytest.mark.parametrize(
+    ("creator", "principal"),
+    [
+        ("iam::123456789012:user/ada", "user/ada"),
+        ("sts::123456789012:assumed-role/admin/ada", "role/admin"),
+        ("sts::123456789012:assumed-role/admin/ada", "role/aws-reserved/sso/admin"),
+    ],
+)
+def test_a_new_key_obeys_its_creator_without_a_tag_and_an_update_keeps_that(creator, principal):
+    created = with_statements(stack({}), for_creator(f"arn:aws:{creator}"))
+    kept = kept_from(json.loads(created.objects[created.key]))
+
+    def may(who, verb):
+        context = {"aws:PrincipalArn": arn_for("iam", who), "kms:CallerAccount": "123456789012"}
+        return allows({"Statement": kept}, f"kms:{verb}", "key/new", context)
+
+    for verb in ("PutKeyPolicy", "EnableKeyRotation", "ScheduleKeyDeletion"):
+        assert (may(principal, verb), may("role/not-admin", verb)) == (True, False)
+    assert with_statements(stack({}), kept) == created
+    assert with_statements(stack({}), kept_from(stack({}).template)) == stack({})
+
+
+def test_the_command_looks_up_the_logs_and_families_of_the_tasks(tmp_path):
+    account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
+    options = {"awslogs-group": "/ecs/db", "awslogs-stream-prefix": "two"}
+    container = account.app_of("db-2")
+    container["logConfiguration"] = {"logDriver": "awslogs", "options": options}
+    account.draft(file)
+    code, printed, said = run(account, file, "policy", "on-call")
+    policy = json.loads(printed.replace(ACCOUNT, "123456789012"))
+    stream = f"log-group:/ecs/db:log-stream:two/{container['name']}/1"
+    assert (code, said) == (0, "")
+    assert allows(policy, "logs:GetLogEvents", stream)
+    assert allows(policy, "ecs:RegisterTaskDefinition", "task-definition/db-3:*")
+    account.gone.add("main")
+    assert "does not name the tasks' logs" in run(account, file, "policy", "on-call")[2]
+
+
+def test_the_command_says_how_to_attach_a_large_policy(tmp_path):
+    account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
+    account.draft(file)
+    code, whole, said = run(account, file, "policy", "install")
+    assert (code, "--part 1 to --part 2" in said, "one inline policy" in said) == (0, True, True)
+    assert "does not name an installed guard's key" in said
+    each = [run(account, file, "policy", "install", "--part", number) for number in "0123"]
+    assert [code for code, *_ in each] == [2, 0, 0, 2]
+    assert grants(*(json.loads(part) for _, part, _ in each[1:3])) == grants(json.loads(whole))
 
 
 @pytest.mark.parametrize(

@@ -142,7 +142,8 @@ class Company:
 
     def grant(self, cluster, kind):
         """Give a role the printed policy. Its access key has the role's name."""
-        name, policy = f"{cluster}-{kind}", self.typed(cluster, f"quorumshift policy {kind}")
+        name = f"{cluster}-{kind}"
+        policy = self.typed(cluster, f"quorumshift policy {kind} 2>/dev/null")
         with contextlib.suppress(self.iam.exceptions.EntityAlreadyExistsException):
             self.iam.create_role(RoleName=name, AssumeRolePolicyDocument="{}")
         self.iam.put_role_policy(RoleName=name, PolicyName=kind, PolicyDocument=policy)
@@ -225,6 +226,12 @@ def play(company):
         company.prepare(cluster)
         assert "3 of 3 voters are locked" in company.install(cluster)
     assert {cluster: company.tasks(cluster) for cluster in CLUSTERS} == first
+    kms, policy = (
+        company.stage.client("kms"),
+        company.typed("prod", "quorumshift policy cloudformation"),
+    )
+    (key,) = (one["KeyId"] for one in kms.list_keys()["Keys"] if one["KeyId"] in policy)
+    assert "prod-cloudformation" in kms.get_key_policy(KeyId=key, PolicyName="default")["Policy"]
 
     with ThreadPoolExecutor() as pool:
         assert all("Deployed" in said for said in pool.map(company.deploy, CLUSTERS))

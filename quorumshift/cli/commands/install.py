@@ -190,6 +190,7 @@ def _install(job: _Installer) -> int:
         if code := run_module("install", "infra", *where, *libraries):
             return code
         stacks = stacks_of(Path(folder), _kept_log(job, guard))
+    stacks = _with_key_creator(job, stacks, guard)
     ending, changes, why = _apply(job, stacks, guard if own else None)
     if ending not in (StackEnding.DONE, StackEnding.UNCHANGED):
         return job.end(ending, changes, why or "Nothing was changed.")
@@ -259,6 +260,20 @@ def _kept_log(job: _Installer, guard: Existing | None) -> str:
     name, listing = job.service.settings.evidence_group, job.service.client("logs")
     found = every(listing.describe_log_groups, "logGroups", logGroupNamePrefix=name)
     return name if any(one["logGroupName"] == name for one in found) else ""
+
+
+def _with_key_creator(
+    job: _Installer, stacks: Sequence[Stack], guard: Existing | None
+) -> list[Stack]:
+    """Name in the policy of the guard's key who creates it, or has created it."""
+    from quorumshift.install import key
+
+    if guard and guard.works:
+        statements = key.kept_from(job.stacks.as_it_is(guard).template)
+    else:
+        role = job.service.configuration.environment.cloudformation_role
+        statements = key.for_creator(role or job.service.client("sts").get_caller_identity()["Arn"])
+    return [key.with_statements(stack, statements) for stack in stacks]
 
 
 def _apply(

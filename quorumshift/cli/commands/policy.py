@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import argparse
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.output import put_out
-from quorumshift.cli.service import Service, add_account, add_which, with_service
-from quorumshift.domain.errors import InvalidRequest
+from quorumshift.cli.service import Service, add_account, add_which, tell, with_service
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.text import as_json
+from quorumshift.report.wrapping import folded
+
+if TYPE_CHECKING:
+    from quorumshift.install.lookups import LookedUp
 
 KINDS = ("install", "on-call", "cloudformation")
 
@@ -23,15 +27,56 @@ def add_to(command: Any) -> None:
     )
     command.epilog = "exit codes: 0 printed; 1 AWS did not tell the account; 2 bad usage."
     command.add_argument("kind", choices=KINDS, help="whose policy")
+    command.add_argument(
+        "--part", type=int, metavar="N", help="print only this part, which fits a managed policy"
+    )
     add_which(command)
     add_account(command)
     command.set_defaults(run=with_service("policy", _run))
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.install.parts import INLINE, MANAGED, parts_of, size
     from quorumshift.install.policies import Policies
 
     if not service.node_by_node:
         raise InvalidRequest('this is for the engine "rolling"; see docs/permissions.md')
-    put_out(as_json(Policies(service.configuration, service.account.arn("", "")).of(options.kind)))
+    prefix = service.account.arn("", "")
+    policies = Policies(service.configuration, prefix, _look_up(service, options.kind))
+    policy = policies.of(options.kind)
+    parts = parts_of(policy)
+    if options.part is None:
+        put_out(as_json(policy))
+        if len(parts) > 1:
+            inline = " It also fits a role as one inline policy." if size(policy) <= INLINE else ""
+            _note(
+                f"This has {size(policy):,} characters, and a managed policy takes {MANAGED:,}. "
+                f"Print it with --part 1 to --part {len(parts)}, and attach each.{inline}"
+            )
+    elif 1 <= options.part <= len(parts):
+        put_out(as_json(parts[options.part - 1]))
+        _note(f"part {options.part} of {len(parts)}")
+    else:
+        raise InvalidRequest(f"--part must be 1 to {len(parts)} here, not {options.part}")
     return ExitCode.OK
+
+
+def _look_up(service: Service, kind: str) -> LookedUp:
+    """Read what only the account knows. Whoever asks for a policy may have no rights yet."""
+    from quorumshift.adapters.aws.account import readable_errors
+    from quorumshift.install.lookups import LookedUp, of_services, of_stack
+    from quorumshift.install.policies import ON_CALL
+
+    try:
+        with readable_errors(service.names):
+            if kind == ON_CALL:
+                return of_services(service.client("ecs"), service.configuration)
+            return of_stack(service.client("cloudformation"), service.names.stack)
+    except ObservationFailed as error:
+        lacks = "the tasks' logs and families" if kind == ON_CALL else "an installed guard's key"
+        _note(f"This policy does not name {lacks}: {error}. Print it again once that is mended.")
+        return LookedUp()
+
+
+def _note(text: str) -> None:
+    tell("\n".join(folded("", text)))
