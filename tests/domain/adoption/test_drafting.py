@@ -222,7 +222,7 @@ def test_a_draft_has_no_key_for_what_was_not_read(
         "format": 3,
         "service": {"name": "orders", "desired_count": 3, **known},
         "adopt": {"cluster": True},
-        "names": {"cluster": "shop"},
+        "names": {"cluster": "shop", "by_region": True},
         "raft": {"dialect": "http"},
     }
 
