@@ -44,6 +44,7 @@ from awsstage.eventbridge.events import EventsEngine
 from awsstage.eventbridge.schedules import SchedulesEngine
 from awsstage.iam.simulator import SimulatorEngine
 from awsstage.lambdas.engine import LambdaEngine
+from awsstage.s3.bucket_tags import BucketTagsEngine
 from awsstage.sns.notifications import NotificationsEngine
 from awsstage.sqs.queues import QueuesEngine
 from awsstage.stepfunctions.engine import StepFunctionsEngine
@@ -104,6 +105,7 @@ class EmbeddedAws:
             ScalingEngine(world),
             ScalingTagsEngine(),
             TagsEngine(),
+            BucketTagsEngine(),
             LoudEngine(),
             LogPagesEngine(),
             *engines,
