@@ -13,6 +13,7 @@ from pathlib import Path
 
 from quorumshift import registry
 from quorumshift.adopt import presets
+from quorumshift.adopt.team_tables import with_team_tables
 from quorumshift.domain.errors import InvalidRequest
 
 CONFIGURATION, DOCKERFILE, LAUNCHER = "quorumshift.toml", "Dockerfile", "launcher.pyz"
@@ -37,7 +38,7 @@ def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
     if server in presets.names():
         if engine and not registry.engine(engine).reader_class():
             raise InvalidRequest(f"{server} is deployed one node at a time; leave --engine out")
-        return {CONFIGURATION: presets.whole_file(server, name).encode()}
+        return {CONFIGURATION: with_team_tables(presets.whole_file(server, name)).encode()}
     folder, default = _folder(server), next(iter(registry.ENGINES))
     named = {one: CONFIGURATION if one == default else f"{one}.toml" for one in registry.ENGINES}
     known = {one: folder / file for one, file in named.items() if (folder / file).exists()}
@@ -47,9 +48,10 @@ def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
             f"--server {server} has no file for --engine {engine}, only for {' and '.join(known)}; "
             "leave --engine out"
         )
+    text = re.sub(r"\bNAME\b", name, configuration.read_text(encoding="utf-8"))
     others = (one for one in sorted(folder.iterdir()) if one.is_file() and one.suffix != ".toml")
     return {
-        CONFIGURATION: re.sub(rb"\bNAME\b", name.encode(), configuration.read_bytes()),
+        CONFIGURATION: with_team_tables(text).encode(),
         **{one.name: one.read_bytes() for one in others},
         **({LAUNCHER: launcher(server)} if registry.server_kind(server).launcher else {}),
     }

@@ -13,6 +13,7 @@ from quorumshift import registry
 from quorumshift.adapters.aws.ecs.instances import FIRST_DYNAMIC, LAST_DYNAMIC
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
 from quorumshift.adopt.running_service import RunningService
+from quorumshift.adopt.team_tables import with_team_tables
 from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import looks_secret
@@ -29,7 +30,8 @@ _GUESSED = "guessed = true # TO DO: check this table, and then remove this line"
 
 def draft(name: str) -> str:
     """Draft the configuration of a new service with this name."""
-    return _FRESH.replace("SERVER", "\n".join(_server_keys(Raft().dialect))).replace("NAME", name)
+    text = _FRESH.replace("SERVER", "\n".join(_server_keys(Raft().dialect))).replace("NAME", name)
+    return with_team_tables(text)
 
 
 def draft_of(seen: RunningService) -> str:
@@ -49,14 +51,13 @@ def draft_of(seen: RunningService) -> str:
         ("deployment", _deployment(seen)),
         ("alarms", [_key("own", alarms)] if alarms else []),
     ]
-    return (
-        "\n\n".join(
-            "\n".join([*([f"[{title}]"] if title else []), *lines])
-            for title, lines in ((title, list(lines)) for title, lines in sections)
-            if lines
-        )
-        + "\n"
+    text = "\n\n".join(
+        "\n".join([*([f"[{title}]"] if title else []), *lines])
+        for title, lines in ((title, list(lines)) for title, lines in sections)
+        if lines
     )
+    tags = {tag["key"]: tag.get("value", "") for tag in seen.described.get("tags") or ()}
+    return with_team_tables(f"{text}\n", tags, seen.cluster)
 
 
 def _opening(seen: RunningService) -> Iterator[str]:

@@ -124,7 +124,9 @@ class ServiceReader:
 
     def _described(self, name: str) -> Json:
         try:
-            found = self.ask("ecs").describe_services(cluster=self._cluster, services=[name])
+            found = self.ask("ecs").describe_services(
+                cluster=self._cluster, services=[name], include=["TAGS"]
+            )
         except ClientError as error:
             if code(error) != "ClusterNotFoundException":
                 raise

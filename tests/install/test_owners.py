@@ -220,7 +220,7 @@ def test_what_the_guard_needs_refuses_unless_it_is_skipped(account, prod):
 
 def test_it_says_when_nobody_would_get_the_messages(account, prod, other):
     account.draft(prod)
-    account.draft(other, key=("[names]", '[notifications]\nemail = "on-call@example.com"\n[names]'))
+    account.draft(other, key=("# email =", "email ="))
     assert ["nobody would get" in install(account, one)[1] for one in (prod, other)] == [
         True,
         False,

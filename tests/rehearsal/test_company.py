@@ -164,7 +164,7 @@ class Company:
         role = f"{cluster}-cloudformation"
         self.iam.create_role(RoleName=role, AssumeRolePolicyDocument="{}")
         rules = f'tags = {{ Environment = "a" }}\ncloudformation_role = "{ROLE.format(role)}"\n'
-        self.edit(cluster, "[raft]\n", f"[environment]\n{rules}\n[raft]\n")
+        self.edit(cluster, "[environment]\n", f"[environment]\n{rules}")
         report = json.loads(self.typed(cluster, "quorumshift doctor --output json", (0, 4)))
         pasted = [line for g in report["groups"] for one in g["checks"] for line in one["commands"]]
         assert bool(pasted) is (cluster == CLUSTERS[0]), "the endpoint admits only the tasks"

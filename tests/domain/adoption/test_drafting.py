@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from quorumshift import starter
 from quorumshift.adopt.drafting import draft, draft_of
 from quorumshift.adopt.obstacles import to_do
 from quorumshift.adopt.running_service import (
@@ -220,11 +221,46 @@ def test_a_draft_has_no_key_for_what_was_not_read(
     seen = RunningService("shop", "orders", "ECS", 3, container=container)
     assert tomllib.loads(draft_of(seen)) == {
         "format": 3,
+        "environment": {"name": "prod"},
+        "notifications": {},
         "service": {"name": "orders", "desired_count": 3, **known},
         "adopt": {"cluster": True},
         "names": {"cluster": "shop", "by_region": True},
         "raft": {"dialect": "http"},
     }
+
+
+@pytest.mark.parametrize(
+    ("cluster", "tags", "name"),
+    [
+        ("main", {"Environment": "staging"}, "staging"),
+        ("main", {"stage": "canary", "env": "dev-2"}, "dev-2"),
+        ("test", {"Environment": "Production"}, "Production"),
+        ("shop-Staging-2", {}, "staging"),
+        ("prod-test", {}, "prod"),
+        ("contest", {"Environment": ""}, "prod"),
+    ],
+)
+def test_the_environment_is_that_of_the_service(cluster, tags, name):
+    described = {"tags": [{"key": key, "value": value} for key, value in tags.items()]}
+    drafted = draft_of(replace(RUNS, cluster=cluster, described=described))
+    assert tomllib.loads(drafted)["environment"] == {"name": name}
+
+
+@pytest.mark.parametrize("server", ["", *starter.servers()])
+def test_every_draft_has_the_teams_tables_to_fill_in(server, tmp_path):
+    text = (
+        starter.files(server, "shop")[starter.CONFIGURATION].decode() if server else draft("shop")
+    )
+    for key in ("email", "slack_secret"):
+        text = text.replace(f"# {key} =", f"{key} =")
+    file = tmp_path / "quorumshift.toml"
+    file.write_text(text.replace('name = "prod"', 'name = "staging"'))
+    filled = load(file)
+    assert (filled.environment.name, filled.notifications.email) == (
+        "staging",
+        "on-call@example.com",
+    )
 
 
 SECURED = RunningListener(LISTENER, 443, True, "ours")
