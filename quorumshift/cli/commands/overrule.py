@@ -7,7 +7,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.commands.watch import seconds_of
+from quorumshift.cli.durations import seconds_of
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_options, put, somebody, tell, with_service
 from quorumshift.domain.errors import InvalidRequest
@@ -63,7 +63,7 @@ def add_unlock(command: Any) -> None:
         type=seconds_of,
         default=_HOUR,
         metavar="TIME",
-        help="how long, such as 20m or 2h (default 1h, at most 48h)",
+        help="how long, such as 90s, 20m or 1h30m (default 1h, at most 48h)",
     )
     _add_who(command)
     command.add_argument("--yes", action="store_true", help="do not ask")
