@@ -16,6 +16,7 @@ from infra.packaging import libraries
 from quorumshift import bundle
 from quorumshift.config import Configuration, load
 from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.domain.text import page
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -51,7 +52,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
             terraform.check(loaded, output)
         refuse_conflicts(loaded)
     except InvalidConfiguration as error:
-        print(error, file=sys.stderr)
+        print(page(str(error)), file=sys.stderr)
         raise SystemExit(2) from None
     use_bundled_node()
     from infra.stacks import synthesize  # takes seconds, so the arguments are checked first
@@ -65,7 +66,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         else:
             synthesize(configurations, output, layer=options.libraries)
     except libraries.CannotBuild as error:
-        print(error, file=sys.stderr)
+        print(page(str(error)), file=sys.stderr)
         raise SystemExit(1) from None
 
 

@@ -41,7 +41,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "codedeploy:ListDeployments BatchGetDeployments GetDeployment GetDeploymentTarget "
         "GetDeploymentGroup ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
         "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth "
-        "logs:GetLogEvents",
+        "logs:GetLogEvents ecr:DescribeImages",
         ("watch", "verify"),
     ),
     ("list",): Needs(
@@ -53,7 +53,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ("wait",): Needs("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
     ("deploy", "rollback", "resume"): Needs(
         "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
-        "ecs:ListTaskDefinitions ecr:DescribeImages DescribeRepositories BatchGetImage",
+        "ecs:ListTaskDefinitions ecr:DescribeRepositories BatchGetImage",
         ("status",),
         "A task definition from a file also needs `ecs:RegisterTaskDefinition`, `ecs:TagResource`, "
         "and `iam:PassRole` for its roles. `resume --accept-cluster` writes to the "

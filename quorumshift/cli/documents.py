@@ -294,11 +294,13 @@ class Serving(TypedDict):
 
     ``taskDefinition``: the ARN of the revision. If rolling, the newest on a healthy node, or empty.
     ``image``: its image.
+    ``imageTags``: the tags that it has in ECR now, if only a digest names it.
     ``users``: where user traffic goes, as measured now; if rolling, which revisions run.
     """
 
     taskDefinition: str
     image: str
+    imageTags: list[str]
     users: str
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
 from quorumshift.domain.text import one_line, page
+from quorumshift.report.wrapping import fitted
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import ExecutionResult
@@ -58,8 +59,9 @@ def add_debug(command: Any) -> None:
 
 
 def say(command: str, what: object, code: ExitCode) -> int:
-    """Print one line on standard error, and return ``code``."""
-    print(one_line(f"quorumshift {command}: {what}"), file=sys.stderr, flush=True)
+    """Print one line on standard error, and return ``code``. A terminal gets it folded."""
+    line = one_line(f"quorumshift {command}: {what}")
+    print(fitted(line, sys.stderr), file=sys.stderr, flush=True)
     return code
 
 

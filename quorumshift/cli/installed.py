@@ -11,7 +11,7 @@ from quorumshift.adapters.aws.account import Account, readable_errors
 from quorumshift.adapters.aws.guards import InstalledGuard, has_services, read_guard
 from quorumshift.config import Configuration
 from quorumshift.config.reading import differences, from_stored
-from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
+from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.releases import UPGRADE
 from quorumshift.names import Names
 
@@ -40,15 +40,11 @@ def _stored(guard: InstalledGuard) -> Configuration:
 
 
 def guard_of(account: Callable[[], Account], written: Configuration) -> InstalledGuard | None:
-    """Return the guard with the name in a file. ``None``: there is none, or AWS does not say; the
-    policy of an earlier release does not allow the call, and `unlock` must work with ECS alone.
-    Raises ``InvalidRequest`` if that guard is another cluster's."""
+    """Return the guard with the name in a file. ``None``: there is no such stack. Raises
+    ``ObservationFailed``, and ``InvalidRequest`` if that guard is another cluster's."""
     names = written.names
-    try:
-        with readable_errors(names):
-            guard = read_guard(account().client("cloudformation", _READ_SECONDS), names.root)
-    except ObservationFailed:
-        return None
+    with readable_errors(names):
+        guard = read_guard(account().client("cloudformation", _READ_SECONDS), names.root)
     if guard is None or guard.covers(names.cluster, written.ecs_services):
         return guard
     if has_services(account().client("ecs"), guard):

@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.output import put_out
 from quorumshift.domain.text import one_line
+from quorumshift.report.wrapping import fitted
 
 REHEARSE = "rehearse"
 JOBS = {
@@ -111,7 +112,7 @@ class Parser(argparse.ArgumentParser):
     """Reports a usage error in one line, and exits with 2."""
 
     def error(self, message: str) -> NoReturn:
-        self.exit(ExitCode.USAGE, one_line(f"{self.prog}: {message}") + "\n")
+        self.exit(ExitCode.USAGE, fitted(one_line(f"{self.prog}: {message}"), sys.stderr) + "\n")
 
 
 class _TopParser(Parser):
@@ -171,7 +172,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         put_out(f"quorumshift {version('quorumshift')}")
         return ExitCode.DEPLOYED
     if command not in COMMANDS and command not in ("-h", "--help"):
-        print(one_line(f"quorumshift: {_no_command(command)}"), file=sys.stderr, flush=True)
+        line = one_line(f"quorumshift: {_no_command(command)}")
+        print(fitted(line, sys.stderr), file=sys.stderr, flush=True)
         return ExitCode.USAGE
     if command == REHEARSE and _adds(REHEARSE) is None:
         from quorumshift.cli.installation import why_no_rehearsals

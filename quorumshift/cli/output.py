@@ -6,9 +6,11 @@ import errno
 import io
 import os
 import sys
+from collections.abc import Mapping
 from typing import TextIO
 
-from quorumshift.domain.text import page
+from quorumshift.domain.text import coloured
+from quorumshift.report.wrapping import fitted
 
 
 def encode_everything() -> None:
@@ -20,15 +22,27 @@ def encode_everything() -> None:
             stream.reconfigure(encoding="utf-8" if utf8 else None, errors="backslashreplace")
 
 
-def put_out(text: str) -> None:
-    """Print a result."""
+def put_text(text: str) -> None:
+    """Print a result for people, whose sentences may be folded."""
+    put_out(fitted(text, sys.stdout))
+
+
+def put_out(text: str, colours: Mapping[str, str] | None = None) -> None:
+    """Print a result with its lines as they are. ``colours``: see ``coloured``."""
     try:
-        print(page(text), flush=True)
+        print(coloured(text, colours if colours and _shows_colours() else {}), flush=True)
     except OSError as error:
         # The pipe was closed (EINVAL on Windows). The exit code still reports the result.
         if not isinstance(error, BrokenPipeError) and error.errno != errno.EINVAL:
             raise
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+
+
+def _shows_colours() -> bool:
+    """Whether standard output is a terminal, and nobody has switched colours off
+    (https://no-color.org)."""
+    plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
+    return sys.stdout.isatty() and not plain
 
 
 def drawable(stream: TextIO) -> bool:

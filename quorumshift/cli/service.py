@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import functools
 import getpass
 import os
+import shlex
 import socket
 import sys
 from collections.abc import Callable, Collection
@@ -14,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, add_debug, broke, say
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import put_out, put_text
 from quorumshift.cli.signals import heed
 from quorumshift.domain.errors import (
     InvalidConfiguration,
@@ -22,8 +24,9 @@ from quorumshift.domain.errors import (
     ObservationFailed,
     QuorumshiftError,
 )
-from quorumshift.domain.text import and_list, as_json, page
+from quorumshift.domain.text import and_list, as_json
 from quorumshift.names import Names
+from quorumshift.report.wrapping import fitted
 from quorumshift.wiring import Wiring
 
 if TYPE_CHECKING:
@@ -47,6 +50,7 @@ CODES = (
 )
 _OF_THE_FILE = ("doctor", "install", "policy", "probe")
 """The commands that are about what would be installed."""
+_NEED_NO_GUARD = (*_OF_THE_FILE, "uninstall")
 
 
 class NotThere(QuorumshiftError):
@@ -151,6 +155,7 @@ class Service(Wiring):
         self.options = options
         self.installed: InstalledGuard | None = None
         """The guard with the name in the file, if AWS has told."""
+        self._lacks_stack = False
         self.configuration: Configuration = self._configuration()
         self.names = self.configuration.names
         settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCES, ""))
@@ -158,21 +163,22 @@ class Service(Wiring):
 
     def _configuration(self) -> Configuration:
         """A guard's functions know only what is installed, so a command acts on that too."""
-        from quorumshift.config import load
-
         options = self.options
         if name := getattr(options, "guard", None):
             from quorumshift.cli.installed import named
 
             self.names = Names(name)
             return named(self.account, name)
-        written = load(options.config)
+        written = _load(options)
         self.names = written.names
         if written.layout.has_load_balancer:
             return written
         from quorumshift.cli.installed import changed_keys, configuration_of, guard_of
 
-        self.installed = guard_of(lambda: self.account, written)
+        # The policy of an earlier release does not allow this, and `unlock` must need only ECS.
+        with contextlib.suppress(ObservationFailed):
+            self.installed = guard_of(lambda: self.account, written)
+            self._lacks_stack = self.installed is None
         installed, verb = configuration_of(self.installed), getattr(options, "verb", "")
         if verb != "install" and (keys := changed_keys(installed, written)):
             tell(
@@ -180,6 +186,25 @@ class Service(Wiring):
                 "has no effect until you run `quorumshift install`."
             )
         return written if verb in _OF_THE_FILE else installed or written
+
+    def why_no_guard(self) -> str:
+        """Say that the file's guard is not installed; empty: it is, or AWS does not tell. A team's
+        own app may have renamed the stack, so the state machine must be missing too."""
+        from quorumshift.adapters.aws.account import readable_errors
+
+        if not self._lacks_stack:
+            return ""
+        try:
+            with readable_errors(self.names):
+                next(self.executions.newest(1), None)
+        except ObservationFailed as failure:
+            if _is_missing(failure):
+                return (
+                    f"there is no guard {self.names.root} in {self.account.region}; run "
+                    f"`{_advice('install', self.options, with_file=True)}`. If you expected one, "
+                    f"check the region and the profile, or run `{_advice('list', self.options)}`"
+                )
+        return ""
 
     @property
     def context(self) -> Context:
@@ -264,6 +289,39 @@ class Service(Wiring):
         )
 
 
+def _load(options: argparse.Namespace) -> Configuration:
+    """Read the file. Whoever is on call has none, and needs none."""
+    from quorumshift.config import load
+
+    try:
+        return load(options.config)
+    except InvalidConfiguration as error:
+        if "guard" not in options or os.path.exists(options.config):
+            raise
+        raise InvalidConfiguration(
+            f"{error}. An installed guard needs no file: run `{_advice('list', options)}`, and "
+            "give --guard NAME"
+        ) from None
+
+
+def _advice(command: str, options: argparse.Namespace, *, with_file: bool = False) -> str:
+    """Return the line that runs another command in the same account and region."""
+    words = ["quorumshift", command]
+    if with_file and options.config != default_configuration():
+        words += ["--config", str(options.config)]
+    for name in ("region", "profile"):
+        if value := getattr(options, name):
+            words += [f"--{name}", value]
+    return shlex.join(words)
+
+
+def _is_missing(error: QuorumshiftError) -> bool:
+    from quorumshift.adapters.aws.account import MISSING
+    from quorumshift.adapters.aws.functions import error_code
+
+    return error_code(error) in MISSING
+
+
 def somebody() -> str:
     """Return the default initiator: ``user@host``."""
     try:
@@ -287,13 +345,19 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
     heed()
     if options.debug:
         return act(Service(options))
+    no_guard = ""
     try:
         service = Service(options)
+        if command not in _NEED_NO_GUARD and (no_guard := service.why_no_guard()):
+            # It goes on: `unlock` must release the locks that a deleted guard has left.
+            tell(f"quorumshift {command}: {no_guard}")
         with readable_errors(service.names):
             return act(service)
     except (InvalidConfiguration, InvalidRequest) as error:
         return say(command, error, ExitCode.USAGE)
     except QuorumshiftError as error:
+        if no_guard and _is_missing(error):
+            return ExitCode.BROKEN
         return say(command, error, ExitCode.BROKEN)
     except KeyboardInterrupt:
         return say(command, "interrupted", ExitCode.INTERRUPTED)
@@ -303,12 +367,15 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
 
 def tell(text: str) -> None:
     """Print progress on standard error."""
-    print(page(text), file=sys.stderr, flush=True)
+    print(fitted(text, sys.stderr), file=sys.stderr, flush=True)
 
 
 def put(form: str, document: Any, as_text: Callable[[], str]) -> None:
     """Print the result on standard output, in the requested format."""
-    put_out(as_json(document) if form == "json" else as_text())
+    if form == "json":
+        put_out(as_json(document))
+    else:
+        put_text(as_text())
 
 
 class Cluster:

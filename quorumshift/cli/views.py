@@ -70,6 +70,10 @@ class Views:
 
         return node_rows(seen, policy, deploying=deploying), count_line(seen)
 
+    def names(self, seen: ClusterObservation) -> dict[str, str]:
+        """Address → name, for the nodes whose name stays their own."""
+        return {}
+
     def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
         """The key ``gaps`` of ``status``, and ``next`` if the engine knows better what to do."""
         return {"gaps": to_json(gaps)}

@@ -104,7 +104,8 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         _live(checks, expected, facts, "")
         return
     if facts[read_repository].absent and (where := _source(expected, facts)):
-        fix = f'the image that serves is from {where}: set [images] allow = ["{where}"], or {fix}'
+        allow = f'set [images] allow = ["{where}"]'
+        fix = f"the image that serves is from {where}: {allow}, or run `{fix}`"
         if expected.in_place and not expected.configuration.build.repository:
             checks.warn("repository", f"there is no {name}, so `deploy` and `rollback` refuse", fix)
             return

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import os
-import sys
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
@@ -15,7 +13,9 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.text import one_line
 from quorumshift.report.wrapping import folded
 
-_COLOURS = {CheckState.OK: "32", CheckState.SKIP: "33", CheckState.FAIL: "31;1"}
+_MARGIN = "(?:^|(?<=^  ))"
+COLOURS = {f"{_MARGIN}OK": "32", f"{_MARGIN}SKIP": "33", f"{_MARGIN}FAIL": "31;1"}
+"""For ``put_out``. Only the states stand so far left in :func:`as_text`."""
 
 
 def as_json(groups: Sequence[Group]) -> dict[str, Any]:
@@ -31,7 +31,7 @@ def as_json(groups: Sequence[Group]) -> dict[str, Any]:
     }
 
 
-def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = False) -> str:
+def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:
     """A line for each group and each check. A check that failed has its fix below. Neighbours with
     the same checks share their lines. ``brief``: only groups that fail or warn list their
     checks."""
@@ -41,13 +41,11 @@ def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = Fals
         names = ", ".join(group.name for group in alike)
         warns = any(one.seen.startswith(WARNING) for one in checks)
         if brief and state is not CheckState.FAIL and not warns:
-            lines.append(f"{_word(state, colour)} {names}: {_summary(checks)}")
+            lines += folded(f"{state.name:<4} ", f"{names}: {_summary(checks)}")
             continue
-        head = f"{_word(state, colour=False)} "
-        first, *rest = folded(head, names)
-        lines += [f"{_word(state, colour)}{first[len(head) - 1 :]}", *rest]
+        lines += folded(f"{state.name:<4} ", names)
         for check in _gathered(checks):
-            lines += _check(check, colour)
+            lines += _check(check)
     return "\n".join([*lines, _total(groups)])
 
 
@@ -55,20 +53,13 @@ def troubles(groups: Sequence[Group]) -> str:
     """Only the checks that fail or warn, and the counts."""
     checks = (one for group in groups for one in group.checks)
     bad = (one for one in checks if one.state is CheckState.FAIL or one.seen.startswith(WARNING))
-    lines = [line for one in bad for line in _check(one, colour=False)]
+    lines = [line for one in bad for line in _check(one)]
     return "\n".join([f"doctor: {_total(groups)}", *lines])
 
 
 def _total(groups: Sequence[Group]) -> str:
     counts = _counts(groups)
     return ", ".join(f"{counts[state]} {state.name}" for state in CheckState)
-
-
-def coloured() -> bool:
-    """Whether to use colours: standard output is a terminal, and nobody has switched them off
-    (https://no-color.org)."""
-    plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
-    return sys.stdout.isatty() and not plain
 
 
 def _summary(checks: Sequence[Check]) -> str:
@@ -93,10 +84,9 @@ def _gathered(checks: Sequence[Check]) -> list[Check]:
     return lines
 
 
-def _check(check: Check, colour: bool) -> list[str]:
+def _check(check: Check) -> list[str]:
     head = f"  {check.state.name:<4} "
-    first, *rest = folded(head, f"{check.name}: {check.seen}")
-    lines = [f"  {_word(check.state, colour)}{first[len(head) - 1 :]}", *rest]
+    lines = folded(head, f"{check.name}: {check.seen}")
     if check.fix:
         lines += folded(f"{'':{len(head)}}fix: ", check.fix)
     # Not folded, so that they can be pasted.
@@ -104,11 +94,6 @@ def _check(check: Check, colour: bool) -> list[str]:
         indent = " " * len(head)
         lines += [f"{indent}{title}:", *(f"{indent}  {one_line(one)}" for one in some)] * bool(some)
     return lines
-
-
-def _word(state: CheckState, colour: bool) -> str:
-    word = f"{state.name:<4}"
-    return f"\x1b[{_COLOURS[state]}m{word}\x1b[0m" if colour else word
 
 
 def _counts(groups: Sequence[Group]) -> Counter[CheckState]:

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 _UNSAFE = re.compile(
@@ -31,6 +31,15 @@ _MEANT_BY_MARKDOWN = re.compile(r"[\\`*\[\]|]")
 def page(text: str) -> str:
     """Escape text for a terminal or a message. Newlines and tabs stay."""
     return _UNSAFE.sub(_escape, text.replace("\r\n", "\n"))
+
+
+def coloured(text: str, colours: Mapping[str, str]) -> str:
+    """Escape text for a terminal, and then colour it, so that only our own codes arrive.
+    ``colours``: a pattern → the parameters of ECMA-48's SGR for what it matches."""
+    shown = page(text)
+    for pattern, colour in colours.items():
+        shown = re.sub(pattern, f"\x1b[{colour}m\\g<0>\x1b[0m", shown, flags=re.MULTILINE)
+    return shown
 
 
 def one_line(text: object) -> str:

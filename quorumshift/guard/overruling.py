@@ -99,7 +99,10 @@ class Overruler:
     def _store(self, unlock: Unlock) -> None:
         """The tags alone are enough, so nothing here fails the command."""
         if not self.deployments.store.has_table:
-            self.tell(f"CAUTION: the nodes will be locked again, because {_TOO_OLD}.")
+            self.tell(
+                "CAUTION: the guard's table does not exist. A guard of an earlier release has "
+                "none, and locks the nodes again; run `quorumshift install` first."
+            )
             return
         try:
             self.deployments.apply(Unlocked(unlock))

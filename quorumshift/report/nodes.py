@@ -8,6 +8,7 @@ passes to another node between two commands.
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -17,7 +18,8 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, N
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.locks import is_locked, is_ours, unlocked_votes
 from quorumshift.domain.text import and_list, comma_list, one_line
-from quorumshift.report.wrapping import WIDTH
+from quorumshift.report.tables import stacked
+from quorumshift.report.wrapping import WIDTH, columns_of
 
 _LETTERS = {Colour.BLUE: "b", Colour.GREEN: "g", Colour.NONE: "x"}
 
@@ -232,7 +234,7 @@ def node_table(
     """A line for each node. ``assumed``: addresses of tasks that do not exist yet.
 
     Cells are shortened as far as ``width`` requires. Names never are, because commands take them:
-    a name that is still too long gets a line of its own.
+    a row that is still too long goes on in a second line.
     """
     lines = [_HEAD, *(_cells(row, row.address in assumed) for row in _one_for_each_node(rows))]
     optional = {
@@ -242,22 +244,19 @@ def node_table(
     shown = [name for name in _HEAD if name not in optional or any(optional[name])]
     cells = [{name: one_line(line[_HEAD.index(name)]) for name in shown} for line in lines]
     for column, pattern in _DISPENSABLE:
-        if column in shown and max(map(len, aligned(cells, shown))) > width:
+        if column in shown and len(aligned(cells, shown, width)) > len(cells):
             cells = [line | {column: re.sub(pattern, "", line[column])} for line in cells]
-    if max(map(len, table := aligned(cells, shown))) <= width:
-        return table
-    rests = aligned(cells, shown[1:])
-    return [
-        text
-        for line, rest in zip(cells, rests, strict=True)
-        for text in (line["node"], f"  {rest}")
-    ]
+    return aligned(cells, shown, width)
 
 
-def aligned(cells: Sequence[Mapping[str, str]], columns: Sequence[str]) -> list[str]:
-    """Return the lines of a table."""
-    widths = {name: max(len(line[name]) for line in cells) for name in columns}
-    return ["  ".join(f"{line[n]:<{widths[n]}}" for n in columns).rstrip() for line in cells]
+def aligned(
+    cells: Sequence[Mapping[str, str]], columns: Sequence[str], width: int = 0
+) -> list[str]:
+    """Return the lines of a table. Without ``width`` it fits the terminal, and in a pipe each row
+    is one line."""
+    rows = [[line[name] for name in columns] for line in cells]
+    width = width or columns_of(sys.stdout) or sys.maxsize
+    return [line for row in stacked(rows, width) for line in row]
 
 
 def lock_remarks(rows: Sequence[NodeRow]) -> list[str]:

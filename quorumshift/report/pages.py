@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import accumulate
 from typing import Any
 
 from quorumshift.domain.cluster.health import Decision, Verdict
@@ -20,7 +20,6 @@ from quorumshift.domain.messages.notice import voter_lines
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
-from quorumshift.domain.text import one_line
 from quorumshift.report.answers import answer_rows
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.reading import (
@@ -31,6 +30,7 @@ from quorumshift.report.reading import (
     stop_request,
 )
 from quorumshift.report.record import clock, head, what
+from quorumshift.report.tables import stacked
 from quorumshift.report.wrapping import WIDTH, folded
 
 _HEADS = {
@@ -40,11 +40,14 @@ _HEADS = {
 }
 
 
-def verdict_as_text(verdict: Verdict, busy: str = "", *, held: bool = False) -> str:
+def verdict_as_text(
+    verdict: Verdict, busy: str = "", *, held: bool = False, names: Mapping[str, str] | None = None
+) -> str:
     """The verdict on the Raft cluster. ``busy``: the deployment that is in progress or ``held``, or
-    empty."""
-    lines = folded(f"{_HEADS[verdict.decision]}: ", verdict.sentence)
-    lines += folded("  cluster    ", cluster_line(to_json(verdict.evidence)))
+    empty. ``names``: of the nodes, by address."""
+    names = names or {}
+    lines = folded(f"{_HEADS[verdict.decision]}: ", named(verdict.sentence, names))
+    lines += folded("  cluster    ", named(cluster_line(to_json(verdict.evidence)), names))
     if held:
         lines += folded("  deployment ", f"{busy} is held; `quorumshift status` says what to do")
     elif busy:
@@ -113,7 +116,8 @@ def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
 def _revision(serving: Mapping[str, Any]) -> str:
     if not serving["taskDefinition"]:
         return "not known: no task is healthy"
-    return f"{short(serving['taskDefinition'])}, {serving['image']}"
+    tags = [f"tag {tag}" for tag in serving.get("imageTags", ())]
+    return ", ".join([short(serving["taskDefinition"]), *tags, serving["image"]])
 
 
 def _deployment(deployment: Mapping[str, Any] | None, *, begun: bool) -> str:
@@ -172,19 +176,14 @@ _LONGEST = 24
 
 def history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
     """One row for each execution, the newest first, and below it who stopped it and why. If a
-    terminal's ``width`` is too small, the last columns go on in a second line."""
+    terminal's ``width`` is too small, the last columns go on in further lines."""
     if not records:
         return "Nothing has been deployed yet. Start with: quorumshift deploy"
-    rows = [_HEAD, *(tuple(map(one_line, _row(record))) for record in records)]
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    ends = accumulate(one + 2 for one in widths)
-    fitting = sum(not width or end - 2 <= width for end in ends)
-    lines = []
-    for row, remarks in zip(rows, ((), *map(_remarks, records)), strict=True):
-        cells = [f"{cell:<{size}}" for cell, size in zip(row, widths, strict=True)]
-        lines.append("  ".join(cells[:fitting]).rstrip())
-        lines += [f"  {'  '.join(cells[fitting:])}".rstrip()] if cells[fitting:] else []
-        lines += [one_line(f"  {text}") for text in remarks]
+    width = width or sys.maxsize
+    lines, *rows = stacked([_HEAD, *map(_row, records)], width)
+    for row, record in zip(rows, records, strict=True):
+        lines += row
+        lines += [line for text in _remarks(record) for line in folded("  ", text, width)]
     return "\n".join(lines)
 
 
@@ -220,7 +219,7 @@ def _row(record: Mapping[str, Any]) -> tuple[str, ...]:
         head(record),
         to,
         clock(float(record["seconds"])),
-        _cut(str(record["request"].get("initiator") or "-")),
+        str(record["request"].get("initiator") or "-"),
         str(record["execution"]),
     )
 

@@ -16,7 +16,7 @@ from rich.text import Text
 
 from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
-from quorumshift.domain.text import pass_or_fail
+from quorumshift.domain.text import one_line, pass_or_fail
 from quorumshift.report.reading import (
     Document,
     alarms,
@@ -45,6 +45,7 @@ from quorumshift.report.record import (
 from quorumshift.report.terminal import traffic_bar
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 from quorumshift.report.views import view_of
+from quorumshift.report.wrapping import folded, shortened
 
 NEWS = 8
 """How many of the latest timeline entries are shown if there is room."""
@@ -105,23 +106,53 @@ class Picture:
         found = record(self.scene.execution, self.scene.place, self.now)
         ending = ExecutionResult(found["ending"])
         heading = Text(f"{title(found)} · {found['execution']} · {clock(found['seconds'])}")
-        heading.truncate(options.max_width - len("╭─  ─╮"), overflow="ellipsis")
+        room = options.max_width - len("╭─  ─╮")
+        if heading.cell_len > room:  # half a name is of no use
+            heading = Text(f"{title(found)} · {clock(found['seconds'])}")
+        heading.truncate(room, overflow="ellipsis")
         panel = Panel(
             _grid(_rows(self.scene, found, self.now)),
             title=heading,
             title_align="left",
             border_style=_EDGES.get(ending, "red"),
         )
-        drawn = console.render_lines(panel, options.update(height=None))
+        # Outside the frame, which would be copied with it. The full screen would cut a long line
+        # off; in the last picture the terminal wraps it.
+        to_copy = Text(
+            "\n".join(_to_copy(self.scene, options.max_width)),
+            overflow="fold" if console.is_alt_screen else "ignore",
+            no_wrap=not console.is_alt_screen,
+        )
+        drawn = console.render_lines(Group(panel, to_copy), options.update(height=None))
         room = max(0, min(NEWS, console.height - len(drawn)))
-        yield Group(panel, *_news(self.scene, room))
+        yield Group(panel, to_copy, *_news(self.scene, room, options.max_width))
 
 
-def _news(seen: Scene, room: int) -> Iterator[RenderableType]:
+@dataclass(frozen=True, slots=True)
+class _Sentence:
+    """A text that is folded between its commands. Rich would fold inside them."""
+
+    text: str
+    style: str = ""
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
+        yield Text("\n".join(folded("", self.text, options.max_width)), self.style)
+
+
+def _to_copy(seen: Scene, width: int) -> list[str]:
+    command = next_command(seen.execution, seen.place)
+    return [
+        *folded("  page  ", seen.page, width),
+        *folded("  next  ", f"{command.line}  ({command.does})", width),
+    ]
+
+
+def _news(seen: Scene, room: int, width: int) -> Iterator[RenderableType]:
     for entry in seen.entries[-room:] if room else ():
         at = clock(entry.at - seen.execution.started)
         style = "red" if entry.is_failure else ""
-        yield Text(f"{at:>8}  {line(entry)}", style=style, no_wrap=True, overflow="ellipsis")
+        text = shortened(f"{at:>8}  {line(entry)}", width)
+        yield Text(text, style=style, no_wrap=True, overflow="ellipsis")
 
 
 def _grid(rows: Iterator[tuple[str, RenderableType]]) -> Table:
@@ -129,7 +160,7 @@ def _grid(rows: Iterator[tuple[str, RenderableType]]) -> Table:
     grid.add_column(style="bold", no_wrap=True)
     grid.add_column(overflow="fold")
     for name, shown in rows:
-        grid.add_row(name, Text(shown) if isinstance(shown, str) else shown)  # no markup
+        grid.add_row(name, _Sentence(shown) if isinstance(shown, str) else shown)  # no markup
     return grid
 
 
@@ -153,22 +184,18 @@ def _rows(
     yield from _alarms(document)
     if failed := failures(document):
         text = f"{len(failed)} {view.new} stopped; the last one: {failed[-1]['reason']}"
-        yield "tasks", Text(text, style="red")
+        yield "tasks", _Sentence(text, style="red")
     yield from _cluster(document)
     if found["cause"]:
-        yield "cause", Text(found["cause"], style="yellow")
+        yield "cause", _Sentence(found["cause"], style="yellow")
     if seen.execution.running and (pause := view.waits_for_approval()):
         text = f"waits for `quorumshift approve` or `quorumshift reject` ({pause.name})"
-        yield "approval", Text(text, style="bold yellow")
+        yield "approval", _Sentence(text, style="bold yellow")
     if seen.note:
-        yield "note", Text(seen.note, style="yellow")
+        yield "note", _Sentence(seen.note, style="yellow")
     elif seen.execution.running and now - seen.seen > SILENCE_SECONDS:
         text = f"AWS last answered {clock(now - seen.seen)} ago; the deployment goes on"
         yield "note", Text(text, style="yellow")
-    if seen.page:
-        yield "page", seen.page
-    command = next_command(seen.execution, seen.place)
-    yield "next", f"{command.line}  ({command.does})"
 
 
 def _deploys(found: Mapping[str, Any]) -> str:
@@ -218,7 +245,7 @@ def _hooks(document: Document) -> Iterator[tuple[str, RenderableType]]:
 
 def _listed(words: list[Text], complaints: list[str]) -> RenderableType:
     """The words in columns, and below them what is wrong."""
-    return Group(Columns(words, padding=(0, 2)), *(Text(one, "red") for one in complaints))
+    return Group(Columns(words, padding=(0, 2)), *(_Sentence(one, "red") for one in complaints))
 
 
 def _alarms(document: Document) -> Iterator[tuple[str, RenderableType]]:
@@ -229,7 +256,7 @@ def _alarms(document: Document) -> Iterator[tuple[str, RenderableType]]:
     quiet = f"{len(known)} quiet" if not off else f"{off} switched off in the deployment group"
     if known:
         worrying = ringing or off
-        yield "alarms", Text("\n".join(ringing) or quiet, "red" if worrying else "")
+        yield "alarms", Text("\n".join(map(one_line, ringing)) or quiet, "red" if worrying else "")
 
 
 def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
@@ -246,7 +273,7 @@ def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
         why = " ".join(texts(said, "reasons"))
         if waits_for(document) or (view.expects(said) and stages(document)):
             why = tolerance_line(table(said, "evidence"))  # the reasons' advice is for a start
-        yield "cluster", Text(view.named(why), style="yellow")
+        yield "cluster", _Sentence(view.named(why), style="yellow")
 
 
 def _grouped(same: Iterator[Document]) -> Iterator[tuple[str, Iterator[Document]]]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
@@ -14,6 +13,7 @@ from quorumshift.domain.deployment.strategy import risk_of_baking
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
 from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, TaskLosses
 from quorumshift.report.nodes import NodeRow, Nodes, count_line, lock_remarks, node_rows, node_table
+from quorumshift.report.wrapping import WIDTH, folded
 
 NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
 BLUE_AGAIN = "from here blue alone is a quorum again"
@@ -129,7 +129,7 @@ def grid(
         ["#", *(str(at) for at in range(len(rows)))],
         ["step", *(step_text(row.step, nodes) for row in rows)],
     ]
-    lines = textwrap.wrap(title, width)
+    lines = folded("", title, width)
     for at, block in enumerate(_blocks(some, width - sum(map(_width, heads)) - 1)):
         lines += [""] * bool(at) + columns(list(zip(*heads, *block, strict=True)), 2)
     return lines + _legend({text for column in some for text in column[1:]}, meanings, width)
@@ -170,13 +170,10 @@ def _legend(cells: set[str], meanings: Mapping[str, str], width: int) -> list[st
         line
         for word, text in meanings.items()
         if word in used
-        for line in textwrap.wrap(
-            text, width, initial_indent=f"{word:<6}", subsequent_indent=" " * 6
-        )
+        for line in folded(f"{word:<6}", text, width)
     ]
 
 
-WIDTH = 100
 HEADS = {
     PlanDecision.STEP: "Next",
     PlanDecision.WAIT: "Wait",
@@ -200,10 +197,10 @@ def as_text(prospect: PlanPreview, width: int = WIDTH) -> str:
     """The page, folded to ``width`` columns. Tables keep the width that they need."""
     nodes = Nodes(prospect.observation)
     parts = [
-        [line for text in _head(prospect, nodes) for line in textwrap.wrap(text, width)],
+        [line for text in _head(prospect, nodes) for line in folded("", text, width)],
         [line for name, text in _facts(prospect, nodes) for line in labelled(name, text, width)],
         node_table(rows := _nodes(prospect), prospect.imagined, width),
-        [line for text in lock_remarks(rows) for line in textwrap.wrap(text, width)],
+        [line for text in lock_remarks(rows) for line in folded("", text, width)],
     ]
     path = prospect.plan.path
     if path:
@@ -363,7 +360,7 @@ def _wrapped(prospect: PlanPreview, width: int) -> list[str]:
     if prospect.ending is not None:
         other = Colour.BLUE if prospect.goal is Colour.GREEN else Colour.GREEN
         texts.append(f"May {other} end after that? {prospect.ending.sentence}")
-    return [line for text in texts for line in textwrap.wrap(text, width)]
+    return [line for text in texts for line in folded("", text, width)]
 
 
 def _steps(rows: Sequence[int]) -> str:
@@ -378,13 +375,4 @@ def counted(number: int, what: str) -> str:
 
 def labelled(name: str, text: str, width: int) -> list[str]:
     """``text`` after ``name``, folded. Long words stay whole."""
-    if not text:
-        return []
-    return textwrap.wrap(
-        text,
-        width,
-        initial_indent=f"{name:<8}",
-        subsequent_indent=" " * 8,
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
+    return folded(f"{name:<8}", text, width)

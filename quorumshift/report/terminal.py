@@ -60,7 +60,7 @@ def canvas(
     finally:
         live.stop()
         if screen:
-            console.print(Shown(picture()))
+            console.print(Shown(picture()), crop=False)
 
 
 def traffic_bar(green: float) -> Text:

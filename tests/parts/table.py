@@ -39,6 +39,7 @@ _BEYOND_THE_GATE = (
     "tests/parts/",
     "tests/rehearsal/",
     "tests/servers/",
+    "tests/terminal/test_every_command.py",
     "tests/wheels/",
     # They run whole commands.
     "tests/cli/",
@@ -139,6 +140,8 @@ OTHERS = (
     Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
     Row("rolling", r"^tests/rehearsal/test_company", 1),
     Row("rolling", r"^tests/(rehearsal/test_rolling_commands|pages/test_tutorial)", 0.65),
+    Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
+    Row("rolling", r"^tests/terminal/", 0.65),
     Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.65, by_test),
     Row("rolling", r"^tests/rehearsal/test_(rolling|copies)\.py", 0.65, by_test),
     Row("blue-green", r"^tests/releases/test_upgrade\.py", 0.65, by_test),

@@ -49,8 +49,8 @@ ROOT = Path(__file__).parents[2]
 HOSTILE = (
     "\x1b]0;x\x07\x1b[2J\x9b31m\x7f\u202ehidden\u2066\ud800\r\n::add-mask::x\n##[error]y\u2028"
 )
-SAFE = ("page", "one_line", "as_json")
-"""What a print may be given: the value of one of these, of ``quorumshift.domain.text``."""
+SAFE = ("page", "one_line", "as_json", "coloured", "fitted")
+"""What a print may be given: the value of one of these, which all escape."""
 
 
 # Every place that writes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from dataclasses import replace
 
 import pytest
@@ -11,7 +12,7 @@ from rich.console import Console
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.approval import asking_for_handover
 from quorumshift.report.picture import Drawn, Picture, Scene, scene
-from quorumshift.report.terminal import can_draw
+from quorumshift.report.terminal import can_draw, canvas
 from quorumshift.report.timeline import Timeline
 from tests.report.recorded import Told, replayed, stands_in_the_docs
 
@@ -155,8 +156,21 @@ def test_alarms_that_are_switched_off_are_not_called_quiet() -> None:
 def test_the_picture_fits_the_terminal(name: str, width: int, height: int) -> None:
     lines = drawn(seen(replayed(name)), width=width, height=height).splitlines()
     assert max(map(len, lines)) <= width
-    panel = next(number for number, line in enumerate(lines, 1) if line.startswith("╰"))
-    assert len(lines) - panel == max(0, min(8, height - panel))
+    news = sum(bool(re.match(r" +\d+:\d\d  ", line)) for line in lines)
+    assert news == max(0, min(8, height - (len(lines) - news)))
+
+
+def test_a_command_with_the_longest_name_stays_whole(monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setenv("TERM", "xterm-256color")
+    now, name, stream = seen(replayed("deployed", "VerifyRaft")), "n" * 80, io.StringIO()
+    now = replace(now, execution=replace(now.execution, name=name))
+    stream.isatty = lambda: True
+    with canvas(stream, lambda: Picture(now, now.seen), screen=True) as redraw:
+        redraw()
+        assert name in "".join(stream.getvalue().split())
+    assert f"  next  quorumshift stop {name}\n" in stream.getvalue()
+    assert "n…" not in stream.getvalue()
 
 
 def test_the_picture_says_if_aws_is_slow_or_fails() -> None:

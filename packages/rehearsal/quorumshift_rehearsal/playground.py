@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 import json
 import shlex
-import textwrap
+import sys
 import urllib.request
 from collections.abc import Callable, Iterable
 
 from awsstage.core.world import Event
 from awsstage.stage import Stage
+from quorumshift.report.wrapping import log_line
 from quorumshift_rehearsal.folder import new_folder
 from quorumshift_rehearsal.prerequisites import check_first_tasks
 from quorumshift_rehearsal.programs.images import push_command, push_stock_etcd
@@ -75,5 +76,6 @@ def are_healthy(addresses: Iterable[str]) -> bool:
 
 def _text(event: Event) -> str:
     if event.kind != "notification":
-        return f"{event.kind:<9}{event.text}"
-    return f"message  {event.text}\n{textwrap.indent(event.data['message'], ' ' * 9 + '| ', bool)}"
+        return log_line(f"{event.kind:<9}", event.text, sys.stderr)
+    body = (log_line(f"{'':9}| ", line, sys.stderr) for line in event.data["message"].splitlines())
+    return "\n".join([log_line("message  ", event.text, sys.stderr), *body])

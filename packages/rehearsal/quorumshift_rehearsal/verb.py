@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, add_debug, say
 from quorumshift.cli.output import put_out
-from quorumshift.cli.service import add_web
+from quorumshift.cli.service import add_web, tell
 from quorumshift.domain.text import page
 from quorumshift_rehearsal.between import scenarios
 from quorumshift_rehearsal.command import arguments
@@ -140,7 +140,7 @@ def _playground(options: argparse.Namespace) -> int:
     def play() -> int:
         from quorumshift_rehearsal import playground
 
-        playground.play(lambda text: print(page(text), file=sys.stderr, flush=True), put_out)
+        playground.play(tell, put_out)
         return ExitCode.OK
 
     return explained(play, options.debug)

@@ -20,7 +20,7 @@ LONGEST = 600
 PATIENT_SECONDS = 75
 """A read timeout above the run time of any function that a command invokes (under a minute)."""
 _CONFIG = Config(retries={"mode": "standard", "total_max_attempts": 3}, connect_timeout=3)
-_MISSING = (
+MISSING = (
     "ApplicationDoesNotExistException",
     "ClusterNotFoundException",
     "DeploymentGroupDoesNotExistException",
@@ -114,7 +114,7 @@ def readable_errors(names: Names) -> Iterator[None]:
 
 def _refused(error: botocore.exceptions.ClientError, names: Names) -> NoReturn:
     asked = f"{error.operation_name}: {code(error)}: {one_line(message(error))}"
-    if code(error) in _MISSING:
+    if code(error) in MISSING:
         raise ObservationFailed(
             f"the service {names.service} is not deployed here ({asked}); check region, profile "
             "and --config, or deploy the stack"

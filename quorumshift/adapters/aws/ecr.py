@@ -30,6 +30,20 @@ _INDEXES = [
 ]
 
 
+def tags_of(ecr: Any, region: str, image: str) -> list[str]:
+    """Return the tags that an image has now, if it is in this region's ECR and only a digest names
+    it."""
+    repository, _, digest = image.partition("@")
+    host, _, name = repository.partition("/")
+    registry = private_registry(host)
+    if not digest or ":" in name or registry is None or registry.region != region:
+        return []
+    found = ecr.describe_images(
+        registryId=registry.account, repositoryName=name, imageIds=[{"imageDigest": digest}]
+    )
+    return sorted(tag for details in found["imageDetails"] for tag in details.get("imageTags", ()))
+
+
 class EcrImages:
     """Implements ``ports.ImageResolver``.
 

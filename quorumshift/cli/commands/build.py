@@ -8,7 +8,7 @@ from typing import Any
 
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.installation import CODES, run_module
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import put_text
 from quorumshift.cli.service import default_configuration, tell
 from quorumshift.domain.text import and_list
 from quorumshift.files import read_text
@@ -70,7 +70,7 @@ def _synth(options: argparse.Namespace) -> int:
     if code == ExitCode.DEPLOYED:
         for file in files:
             warn_of_open_points(file)
-        put_out(f"written to {output}; {_next_step(options.format, output)}")
+        put_text(f"written to {output}; {_next_step(options.format, output)}")
     return code
 
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, add_options, explained, put
+from quorumshift.cli.output import put_out
+from quorumshift.cli.service import Service, add_options, explained
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.text import as_json
 
 if TYPE_CHECKING:
     from quorumshift.doctor.checks import Group
@@ -42,12 +45,21 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.doctor.checks import CheckState
-    from quorumshift.doctor.report import as_json, as_text, coloured
 
     groups = diagnosis(service)
-    put(options.output, as_json(groups), lambda: as_text(groups, coloured(), brief=not options.all))
+    put_checks(options.output, groups, brief=not options.all)
     bad = any(group.state is CheckState.FAIL for group in groups)
     return ExitCode.REFUSED if bad else FIT
+
+
+def put_checks(form: str, groups: Sequence[Group], *, brief: bool = False) -> None:
+    """Print the results of checks, in the requested format."""
+    from quorumshift.doctor import report
+
+    if form == "json":
+        put_out(as_json(report.as_json(groups)))
+    else:
+        put_out(report.as_text(groups, brief=brief), report.COLOURS)
 
 
 def diagnosis(service: Service) -> tuple[Group, ...]:

@@ -10,7 +10,7 @@ from typing import Any
 
 from quorumshift import registry, starter
 from quorumshift.cli.errors import ExitCode, add_debug, ended
-from quorumshift.cli.output import put_out
+from quorumshift.cli.output import put_text
 from quorumshift.cli.service import default_configuration, tell
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.text import and_list, page
@@ -98,7 +98,7 @@ def _run(options: argparse.Namespace) -> int:
     starter.create(files)
     for sentence in (*left, *(_unreadable(target, left) if options.from_service else ())):
         tell(f"to do: {sentence}")
-    put_out(f"written to {and_list([str(file) for file in files])}; next: {then}")
+    put_text(f"written to {and_list([str(file) for file in files])}; next: {then}")
     return ExitCode.DEPLOYED
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from quorumshift import registry
+from quorumshift.cli.durations import exact_seconds_of
 from quorumshift.cli.errors import ExitCode, add_debug, ended, say
 from quorumshift.cli.signals import answer_with
 from quorumshift.config.keys import OPTIONAL, PEER_PORT
@@ -122,7 +123,7 @@ def _add_what_to_change(verb: Any) -> None:
     )
     verb.add_argument(
         "--patience",
-        type=float,
+        type=exact_seconds_of,
         metavar="SECONDS",
         default=Policy().settle_deadline_seconds,
         help="how long to repeat a change that is answered with not yet (default: %(default)g)",
@@ -136,10 +137,8 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
-    from quorumshift.cli.output import put_out
+    from quorumshift.cli.commands.doctor import put_checks
     from quorumshift.doctor.checks import CheckState
-    from quorumshift.doctor.report import as_json, as_text, coloured
-    from quorumshift.domain.text import as_json as written
     from quorumshift.probe.nodes import read_nodes
     from quorumshift.probe.raft_check import RaftCheck
 
@@ -155,7 +154,7 @@ def _run(options: argparse.Namespace) -> int:
         if options.change:
             answer_with(lambda *_: stopped.set())  # the spare node must not stay in the cluster
             groups.append(check.changes(nodes.spare))
-    put_out(written(as_json(groups)) if options.output == "json" else as_text(groups, coloured()))
+    put_checks(options.output, groups)
     if stopped.is_set():
         return say("raft", "interrupted; the page says what was put back", ExitCode.INTERRUPTED)
     bad = any(group.state is CheckState.FAIL for group in groups)

@@ -14,6 +14,7 @@ from quorumshift.cli.commands.watch import PATIENCE_SECONDS, show_to_the_end
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_options, add_wait, explained, put, somebody, tell
 from quorumshift.domain.errors import ChangeRefused, InvalidRequest, ObservationFailed
+from quorumshift.report.wrapping import folded, log_line
 
 if TYPE_CHECKING:
     from quorumshift.cli.service import Cluster
@@ -154,7 +155,6 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.messages.execution import ExecutionResult, ending
     from quorumshift.guard.views.fleet import observe_fleet, predict
     from quorumshift.guard.views.plan import summary
-    from quorumshift.report.wrapping import folded
 
     state = observe_fleet(service)
     task = _task_of(options, state.seen, state.tasks)
@@ -301,7 +301,6 @@ def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:
 def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
     """Describe the replacement, line by line."""
     from quorumshift.domain.cluster.health import health_of
-    from quorumshift.report.wrapping import folded
 
     leads = health_of(seen, cluster.policy).leader is node
     zone = f" in {node.zone}" if node.zone else ""
@@ -331,7 +330,7 @@ def _follow(
             return say(COMMAND, text, ExitCode.BROKEN)
         text = _standing(look.cluster, cluster)
         if text != told:
-            tell(f"{clock(time.time() - found.since):>8}  {text}")
+            tell(log_line(f"{clock(time.time() - found.since):>8}  ", text, sys.stderr))
             told = text
         progress = service.replacer.follow(found, look.cluster, cluster.policy)
         if progress is ReplacementProgress.LATE:

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 
 _MOST_LISTED = 1000
+_ECR_SECONDS = 3
 
 
 def add_status(command: Any) -> None:
@@ -60,9 +61,10 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     last = service.executions.latest()
     record = _record(service, last)
     running = record if last is not None and last.running else None
+    serving = service.serving(_healthy_tasks(cluster, nodes))
     found: dict[str, Any] = {
         "service": service.names.service,
-        "serving": service.serving(_healthy_tasks(cluster, nodes)),
+        "serving": {**serving, "imageTags": _tags(service, serving["image"])},
         "deployment": _deployment(service, deployment),
         "execution": running,
         "last": None if running else record,
@@ -73,6 +75,20 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     found |= answers(found)
     put(options.output, found, lambda: status_page(found, nodes, width()))
     return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
+
+
+def _tags(service: Service, image: str) -> list[str]:
+    """Return the tags of an image that only a digest names. The rest of the status must show
+    without ECR."""
+    from quorumshift.adapters.aws.account import readable_errors
+    from quorumshift.adapters.aws.ecr import tags_of
+
+    try:
+        with readable_errors(service.names):
+            return tags_of(service.client("ecr", _ECR_SECONDS), service.account.region, image)
+    except ObservationFailed as error:
+        tell(f"the image's tags are not known: {error}")
+        return []
 
 
 def _healthy_tasks(found: dict[str, Any], nodes: Sequence[NodeRow]) -> set[str] | None:
@@ -184,23 +200,36 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
 
     cluster = Cluster(service)
     seconds = cluster.policy.stabilisation_seconds
-    tell(f"observing the cluster twice, {seconds:g} s apart")
-    busy = ""
+    polls = []
 
     def look(deployment: str | None) -> ClusterObservation:
-        nonlocal busy
-        seen = cluster.look(deployment)
-        busy = seen.busy
-        return seen.cluster
+        polls.append(cluster.look(deployment))
+        if len(polls) == 1:
+            tell(f"observing the cluster twice, {seconds:g} s apart")
+        return polls[-1].cluster
 
     settling = HealthWait(look, cluster.dialect.limited_contract, SystemClock(), cluster.policy)
     verdict = settling.wait_until_whole(
         None, lambda _: service.observe.look(None, compare=True).copies
     ).verdict
+    busy = polls[-1].busy
     document = {**to_json(verdict), "busy": busy}
     held = bool(busy and service.views.hold())
-    put(options.output, document, lambda: verdict_as_text(verdict, busy, held=held))
+    names = _names(service, polls[-1].cluster) if options.output == "text" else {}
+    put(options.output, document, lambda: verdict_as_text(verdict, busy, held=held, names=names))
     return ExitCode.OK if verdict.decision is Decision.PROCEED else ExitCode.REFUSED
+
+
+def _names(service: Service, seen: ClusterObservation) -> dict[str, str]:
+    """Return address → name. The verdict needs only Lambda, so it must show without ECS."""
+    from quorumshift.adapters.aws.account import readable_errors
+
+    try:
+        with readable_errors(service.names):
+            return service.views.names(seen)
+    except ObservationFailed as error:
+        tell(f"the nodes' names are not known: {error}")
+        return {}
 
 
 def add_history(command: Any) -> None:

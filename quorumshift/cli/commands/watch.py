@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import re
 import sys
 import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
+from quorumshift.cli.durations import seconds_of
 from quorumshift.cli.errors import ExitCode, code_of, say
 from quorumshift.cli.output import drawable
 from quorumshift.cli.service import (
@@ -24,6 +24,7 @@ from quorumshift.cli.service import (
 )
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.report.timeline import ASKS, POINTS, Timeline, TimelineEntry, has_reached
+from quorumshift.report.wrapping import log_line
 
 if TYPE_CHECKING:
     from quorumshift.cli.live_page import WebView
@@ -70,15 +71,6 @@ def add_timeout(command: Any) -> None:
         help="follow it at most so long, such as 90s, 20m or 1h30m, then exit with 1; the "
         "deployment continues",
     )
-
-
-def seconds_of(text: str) -> int:
-    """Read a time such as ``90s``, ``20m`` or ``1h30m``, for argparse."""
-    found = re.fullmatch(r"(?:(\d{1,6})h)?(?:(\d{1,6})m)?(?:(\d{1,9})s?)?", text.strip())
-    hours, minutes, seconds = map(int, found.groups("0")) if found else (0, 0, 0)
-    if not (total := hours * 3600 + minutes * 60 + seconds):
-        raise argparse.ArgumentTypeError(f"{text!r} is no time; write 90s, 20m or 1h30m")
-    return total
 
 
 def run(options: argparse.Namespace) -> int:
@@ -178,7 +170,7 @@ class _Lines:
         from quorumshift.report.record import clock, line, worth_a_line
 
         for entry in () if self._silent else worth_a_line(told):
-            tell(f"{clock(entry.at - execution.started):>8}  {line(entry)}")
+            tell(log_line(f"{clock(entry.at - execution.started):>8}  ", line(entry), sys.stderr))
         self._silent = False
 
     def complain(self, text: str) -> None:

@@ -14,6 +14,7 @@ from quorumshift.adapters.aws.functions import error_code
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.cli.views import Order, Tasks, Views
 from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.naming import named
 from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest, MissingResource, ObservationFailed
@@ -75,6 +76,10 @@ class GuardViews(Views):
         rows = node_rows(seen, policy, deploying=deploying, why_released=plan.RELEASED)
         rows = with_services(self.service, self._reader.services(), rows)
         return rows, count_line(seen, all_serve=True)
+
+    def names(self, seen: ClusterObservation) -> dict[str, str]:
+        rows, _ = self.nodes(seen, self.service.configuration.raft.policy, deploying=False)
+        return {row.address: row.stable_name for row in rows}
 
     def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
         each = self._reader.services()
@@ -138,6 +143,8 @@ class GuardViews(Views):
         with readable_errors(self.service.names):
             if options.output == "text" and not _is_installed(self.service):
                 return self._before_installation(), None
+            if why := self.service.why_no_guard():
+                raise ObservationFailed(why)
             return self._plan(options)
 
     def _plan(self, options: argparse.Namespace) -> tuple[str, bool]:
@@ -189,15 +196,16 @@ class GuardViews(Views):
         if state.busy:
             return Order(busy=state.busy)
         verdict = Cluster(service).verdict(state.seen)
+        why = named(verdict.sentence, self.names(state.seen))
         sick = verdict.decision is not Decision.PROCEED
         if sick and takes_a_fix(*as_the_guard_sees(service, state.seen, state.services)):
-            return Order(waits=[f"`quorumshift status` says if it needs you: {verdict.sentence}"])
+            return Order(waits=[f"`quorumshift status` says if it needs you: {why}"])
         if sick and self.repairs(request) and not state.seen.unsupported:
-            return Order(waits=[f"a node that is not healthy goes first: {verdict.sentence}"])
+            return Order(waits=[f"a node that is not healthy goes first: {why}"])
         if verdict.decision is Decision.ABORT:
-            return Order(refusals=[verdict.sentence])
+            return Order(refusals=[why])
         if verdict.decision is Decision.WAIT:
-            return Order(waits=[f"waited for: {verdict.sentence}"])
+            return Order(waits=[f"waited for: {why}"])
         bakes = not (request.goes_back or request.as_served)  # which moves the leadership
         prospect = predict(service, state, service.settings.ecs_services, bakes=bakes)
         if not prospect.safe:

@@ -6,7 +6,6 @@ an outdated task as soon as it has no lock, and a new task is ready and catches 
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
@@ -25,7 +24,7 @@ from quorumshift.domain.handover.facts import Facts, derive_facts
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision, Step, StepKind
 from quorumshift.domain.rules import Gate, Rule
-from quorumshift.domain.text import and_list, one_line
+from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.nodes import may_lead_first, next_move
 from quorumshift.guard.decisions.services import ServiceTasks
 from quorumshift.report.forecast import (
@@ -48,6 +47,7 @@ from quorumshift.report.plan import (
     step_text,
 )
 from quorumshift.report.reading import Document, last_poll, ruled
+from quorumshift.report.wrapping import folded
 
 RELEASED = "its task was released to be replaced, or has only just got its vote"
 """Why a healthy vote has no lock during a deployment."""
@@ -411,7 +411,7 @@ def as_text(prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: i
         "assumes": counted(len(prospect.imagined), "new task") if prospect.imagined else "",
     }
     parts = [
-        [line for text in head for line in textwrap.wrap(one_line(text), width)],
+        [line for text in head for line in folded("", text, width)],
         [line for name, text in facts.items() for line in labelled(name, text, width)],
         node_table(rows, prospect.imagined, width),
     ]
@@ -441,7 +441,7 @@ def uninstalled_page(found: Document, width: int) -> str:
     ]
     head = "No guard is installed here. This is what the next deployment would do."
     lines = (line for name, text in rows for line in labelled(name, text, width))
-    return "\n".join([*textwrap.wrap(head, width), "", *lines])
+    return "\n".join([*folded("", head, width), "", *lines])
 
 
 def rows_of(prospect: PlanPreview) -> tuple[NodeRow, ...]:

@@ -16,6 +16,7 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
 )
 from quorumshift.report.nodes import Nodes
+from tests.adapters.aws.api import refusal
 from tests.engines.rolling.terminal import terminal
 from tests.engines.rolling.test_overruling import hang
 
@@ -36,6 +37,27 @@ def test_a_node_keeps_the_name_of_its_service_when_a_task_restarts(shape, tmp_pa
         assert [tasks(at)[name] == task for name, task in before.items()] == [False, True, True]
         assert re.search(r" node-1 10\.1\.0\.1 .* node-2 10\.0\.0\.2 ", at.run(0, "status"))
         assert [row["name"] for row in at.json(0, "status")["nodes"]] == ["b1", "b2", "b3"]
+
+
+@pytest.mark.parametrize("command", ["verify", "deploy --dry-run"])
+def test_a_verdict_names_the_node_that_is_down(command, tmp_path):
+    with terminal("static", tmp_path) as at:
+        hang(at, "node-3")
+        at.wait(60)
+        said = at.run(4, command)
+        assert "node-3" in said
+        assert "10.0.0." not in said
+
+
+def test_verify_needs_no_more_than_its_function(tmp_path, monkeypatch):
+    def denied(*_):
+        raise refusal("AccessDeniedException")
+
+    with terminal("static", tmp_path) as at:
+        assert "voters node-1, node-2, node-3; leader node-" in at.run(0, "verify")
+        assert at.json(0, "verify")["evidence"]["voters"][0] == "10.0.0.1"
+        monkeypatch.setattr("quorumshift.guard.views.commands.with_services", denied)
+        assert re.search(r"names are not known: .* voters 10\.0\.0\.1", at.run(0, "verify"))
 
 
 def test_in_one_service_status_and_plan_name_a_node_after_its_task(tmp_path):

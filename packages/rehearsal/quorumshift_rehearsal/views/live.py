@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, TextIO
 
 from quorumshift.cli.output import drawable
-from quorumshift.domain.text import one_line, page
+from quorumshift.domain.text import page
+from quorumshift.report.wrapping import log_line
 from quorumshift_rehearsal.views.lines import line, load_figures, player_figures
 from quorumshift_rehearsal.views.view import View
 
@@ -54,7 +55,7 @@ class Log(View):
     def _show(self, event: Event) -> None:
         text = line(event)
         if text is not None and not self._closed.is_set():
-            self._write(f"{event.at:6.1f} s  {text}")
+            self._write(event.at, text)
 
     def _figures(self) -> None:
         while not self._closed.wait(self.EVERY_SECONDS):
@@ -65,11 +66,11 @@ class Log(View):
                 self._report("players", player_figures(players.snapshot()))
 
     def _report(self, who: str, figures: str) -> None:
-        self._write(f"{self._rehearsal.world.events.now():6.1f} s  {who:<11} {figures}")
+        self._write(self._rehearsal.world.events.now(), f"{who:<11} {figures}")
 
-    def _write(self, text: str) -> None:
+    def _write(self, at: float, text: str) -> None:
         with self._lock, contextlib.suppress(BrokenPipeError):
-            print(one_line(text), file=self._stream, flush=True)
+            print(log_line(f"{at:6.1f} s  ", text, self._stream), file=self._stream, flush=True)
 
     def close(self) -> None:
         self._closed.set()
@@ -89,8 +90,8 @@ class Kept(View):
         if text is None or self._closed.is_set():
             return
         body = str(event.data.get("message", "")) if event.kind == "notification" else ""
-        head = one_line(f"{event.at:6.1f} s  {text}")
-        lines = [head, *(f"          {row}" for row in body.splitlines())]
+        head = log_line(f"{event.at:6.1f} s  ", text, self._stream)
+        lines = [head, *(log_line(" " * 10, row, self._stream) for row in body.splitlines())]
         with contextlib.suppress(BrokenPipeError):
             print(page("\n".join(lines)), file=self._stream, flush=True)
 

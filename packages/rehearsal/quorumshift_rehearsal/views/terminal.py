@@ -12,8 +12,8 @@ from rich.table import Table
 from rich.text import Text
 
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.domain.text import one_line
 from quorumshift.report.terminal import canvas, traffic_bar
+from quorumshift.report.wrapping import shortened, width
 from quorumshift_rehearsal.views.lines import line, player_figures
 from quorumshift_rehearsal.views.view import View
 
@@ -51,7 +51,7 @@ class Terminal(View):
             self._green = int(event.data["green"])
         text = line(event)
         if text is not None:
-            self._events.append(one_line(f"{event.at:6.1f} s  {text}"))
+            self._events.append(shortened(f"{event.at:6.1f} s  {text}", width()))
 
     def _picture(self) -> RenderableType:
         layout = self._rehearsal.configuration.layout

@@ -1,0 +1,82 @@
+"""What each command says without a file, and before ``install``."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+import pytest
+
+from quorumshift.cli.main import COMMANDS, _options, main, parser
+from tests.adapters.aws.api import refusal
+from tests.cli.accounts import REGION
+from tests.cli.test_adoption import run
+from tests.install.account import GuardedAccount
+
+ARGUMENTS = {
+    **dict.fromkeys(("deploy", "rollback", "resume", "install", "uninstall"), "--yes"),
+    "plan": "--output json",
+    "policy": "on-call",
+    "probe": "protected --yes",
+    "replace": "db-1 --yes",
+    "unlock": "--all",
+    "wait": "true",
+}
+BY_NAME = [name for name in COMMANDS if "--guard" in _options(parser(name), name)]
+OPERATING = [name for name in BY_NAME if name not in ("doctor", "policy", "probe", "uninstall")]
+CODES = {
+    **dict.fromkeys(("approve", "reject", "pause", "resume"), 4),
+    **dict.fromkeys(("rollback", "recover", "unlock"), 2),
+}
+
+
+def words_of(command):
+    return [command, *ARGUMENTS.get(command, "").split()]
+
+
+@pytest.mark.parametrize("command", [*BY_NAME, "install"])
+def test_without_a_file_it_names_the_ways_that_it_has(command, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    assert main([*words_of(command), "--region", "eu-west-1"]) == 2
+    said = capsys.readouterr().err
+    assert "quorumshift.toml: there is no such file; `quorumshift init` writes one" in said
+    by_name = "run `quorumshift list --region eu-west-1`, and give --guard NAME"
+    assert (by_name in said) is (command != "install")
+
+
+class Unguarded(GuardedAccount):
+    executions = refusal("StateMachineDoesNotExist")
+
+    def _answers(self):
+        missing = ("invoke", "get_item", "get_log_events")
+        absent = dict.fromkeys(missing, refusal("ResourceNotFoundException"))
+        lists = {
+            "list_executions": self.executions,
+            "list_tasks": {"taskArns": []},
+            "list_task_definitions": {"taskDefinitionArns": []},
+        }
+        return super()._answers() | absent | lists
+
+
+@pytest.mark.parametrize("command", OPERATING)
+def test_before_install_it_says_that_there_is_no_guard(command, tmp_path):
+    account, file = Unguarded(), tmp_path / "my file.toml"
+    account.draft(file)
+    code, _, said = run(account, file, *words_of(command))
+    assert code == CODES.get(command, 1), said
+    assert said.startswith(f"quorumshift {command}: there is no guard db in {REGION}")
+    assert not re.search("is not deployed|broke", said)
+    advised = shlex.split(re.findall("`(.*?)`", said)[0])
+    assert advised == ["quorumshift", "install", "--config", str(file), "--region", REGION]
+
+
+@pytest.mark.parametrize(
+    "executions",
+    [{"executions": []}, refusal("AccessDeniedException")],
+    ids=["its stack has another name", "AWS does not say"],
+)
+def test_a_guard_that_may_exist_is_not_called_missing(executions, tmp_path):
+    account, file = Unguarded(), tmp_path / "quorumshift.toml"
+    account.draft(file)
+    account.executions = executions
+    assert "no guard" not in run(account, file, "history")[2]

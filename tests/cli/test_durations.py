@@ -1,0 +1,54 @@
+"""Every option that takes a duration reads it as people type it."""
+
+import pytest
+
+from quorumshift.cli.main import parser
+
+OPTIONS = {
+    "unlock --for": "seconds",
+    "wait true --timeout": "timeout",
+    **{f"{verb} --timeout": "timeout" for verb in ("watch", "deploy", "rollback", "resume")},
+    "raft check 127.0.0.1 --patience": "patience",
+}
+
+
+def read(text, option="unlock --for"):
+    *words, name = option.split()
+    return getattr(parser(words[0]).parse_args([*words, f"{name}={text}"]), OPTIONS[option])
+
+
+@pytest.mark.parametrize("option", OPTIONS)
+def test_a_number_after_hours_counts_minutes(option):
+    assert read("1h30", option) == 5400
+
+
+@pytest.mark.parametrize(
+    ("text", "seconds"),
+    [
+        *((text, 90) for text in ("90", "90s", "1m30", " 90 seconds ", "1.5m")),
+        *((text, 5400) for text in ("1h30m", "1h 30m", "90min", "1.5H", "1 hour 30 minutes")),
+        ("1h30s", 3630),
+        ("1h0m30", 3630),
+        ("1.1h", 3960),
+        ("1d12", 129600),
+    ],
+)
+def test_a_duration_is_read(text, seconds):
+    assert read(text) == seconds
+
+
+@pytest.mark.parametrize(
+    "text", ["", "0", "-5m", "1:30", "1,5h", "1 30", "30m1h", "1h1h", "5s3", "500ms", "1month", "h"]
+)
+def test_an_unclear_duration_is_refused(text, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        read(text)
+    assert f"--for: {text!r} is no time; write 90s" in capsys.readouterr().err
+
+
+def test_patience_is_any_number_from_zero():
+    option = "raft check 127.0.0.1 --patience"
+    assert [read(text, option) for text in ("0", "0.5")] == [0, 0.5]
+    for text in ("nan", "-1"):
+        with pytest.raises(SystemExit, match="2"):
+            read(text, option)

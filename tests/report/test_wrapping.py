@@ -1,0 +1,66 @@
+"""Text and tables fit a terminal, and nothing that people copy is broken for that."""
+
+import io
+from types import SimpleNamespace
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from rich.cells import cell_len
+
+from quorumshift.report.tables import stacked
+from quorumshift.report.wrapping import fitted, folded, shortened, width
+
+TERMINAL = SimpleNamespace(isatty=lambda: True)
+
+
+@pytest.mark.parametrize(
+    ("before", "whole", "after"),
+    [
+        ("run ", "`quorumshift resume --skip baking`", ", and wait"),
+        ("stop it ", "(quorumshift deploy --replace)", " or not"),
+        ("to watch it: ", "quorumshift watch release-42", "; or not"),
+        ("run: ", 'pipx install --force "quorumshift[cdk] @ git+https://example.com/q"', ""),
+        ("fix: ", "aws ecr create-repository --repository-name shop", ""),
+        ("mutable; ", "aws ecr put-image-tag-mutability --repository-name a", "; or not"),
+        ("it`s up; run ", "`quorumshift resume`", ""),
+        ("add ", "--skip-check 'health check'", " to it"),
+        ("the node ", "orders-etcd-node-1", " is down"),
+    ],
+)
+def test_what_people_copy_is_never_broken(before, whole, after):
+    for columns in range(10, 40):
+        lines = folded("", before + whole + after, columns)
+        assert " ".join(lines) == before + whole + after
+        assert any(whole in line for line in lines)
+        assert all(len(line) <= columns or line.rstrip(",;") == whole for line in lines)
+
+
+@pytest.mark.parametrize(("word", "shown"), [("\x1b[5m", r"\x1b[5m"), ("田中太郎", "田中太郎")])
+def test_a_word_is_measured_as_it_shows(word, shown):
+    assert folded("by ", f"{word} {word}", 16) == [f"by {shown}", f"   {shown}"]
+
+
+def test_a_shortened_line_has_no_half_address():
+    assert shortened("voters 10.0.0.11, 10.0.0.123", 27) == "voters 10.0.0.11, …"
+
+
+def test_only_a_terminal_gets_sentences_folded(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "9")
+    text = "one two three\n  percent = 100"
+    assert fitted(text, TERMINAL) == "one two\nthree\n  percent = 100"
+    assert fitted(text, io.StringIO()) == text
+
+
+def test_a_page_fits_the_terminal_behind_a_pipe(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setattr("sys.stdout", io.StringIO())
+    monkeypatch.setattr("sys.stderr", TERMINAL)
+    assert width() == 80
+
+
+@given(st.lists(st.tuples(*[st.text("a-田", min_size=1, max_size=14)] * 6), min_size=1))
+def test_a_table_fits_and_keeps_every_cell(rows):
+    for row, lines in zip(rows, stacked(rows, 30), strict=True):
+        assert tuple(" ".join(lines).split()) == row
+        assert max(map(cell_len, lines)) <= 30

@@ -1,0 +1,187 @@
+"""Every command does its work in a terminal of 80 columns, with colour.
+
+A new command needs a line in ``GUARD`` or ``BLUE_GREEN``. A failure leaves ``screens.log``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import re
+import shlex
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import NamedTuple
+
+import pytest
+
+from quorumshift.cli.main import parser
+from quorumshift_rehearsal.samples import ETCD
+from tests.rehearsal.quick import quick
+from tests.terminal.screen import ESCAPED, HOSTILE, Screen, faults
+
+
+class Typed(NamedTuple):
+    """A command line, a pattern for what it shows, and its exit code."""
+
+    line: str
+    shows: str
+    code: int = 0
+    answer: str = "y"
+    laid_out: bool = True
+
+
+SAFE = re.escape(ESCAPED)
+WHO = "--initiator ada.lovelace@analytical-engine.build.example.com"
+WHY = f"'{HOSTILE} because the new version answers slowly, and the night shift has gone home'"
+ASKS = f"{WHO} --approval --wait-until approval"
+NO_GUARD = "there is no guard node in us-east-1.* `quorumshift install`"
+
+PLAYGROUND = Typed("rehearse --playground", "Ctrl-C")
+GUARD = (
+    Typed("status", "`quorumshift list`.* --guard NAME", 2),
+    Typed("list", "quorumshift init --from-service main/node-1,node-2,node-3"),
+    Typed("init --from-service main/node-1,node-2,node-3", "written to quorumshift.toml"),
+    Typed("status", NO_GUARD, 1),
+    Typed("plan", "No guard is installed", 1),
+    Typed("doctor", "0 FAIL"),
+    Typed("policy on-call", "ecs:UpdateTaskProtection", laid_out=False),
+    Typed("probe", "protected"),
+    Typed("probe protected", "you said no", 4, answer="n"),
+    Typed("manual", "runbook"),
+    Typed("schema status", "nextCommand", laid_out=False),
+    Typed("complete bash", "uninstall", laid_out=False),
+    Typed("package", r"\.zip"),
+    Typed("synth --format terraform", "written to quorumshift-guard"),
+    Typed("install", "node-3 .* Guarded: 3 of 3"),
+    Typed("doctor --all", "0 FAIL"),
+    Typed("list", "node main yes 3 of 3"),
+    Typed("verify --guard node", r"voters node-\d, node-\d, node-\d; leader node-\d"),
+    Typed("plan", "release node-1"),
+    Typed(f"unlock node-1 --for 47h30 {WHO} --reason {WHY}", "has unlocked node-1"),
+    Typed("status", "has unlocked node-1"),
+    Typed("resume", "lock"),
+    Typed(f"deploy --image v2 {ASKS}", "approval: reached"),
+    Typed(f"pause {WHO} --reason {WHY}", "waits before its next node"),
+    Typed("status", "waits for"),
+    Typed(f"approve {WHO} --comment {WHY}", "approved by ada"),
+    Typed("resume --no-wait", "goes on"),
+    Typed("resume --skip baking --no-wait", "Without the rule baking"),
+    Typed("watch", "╭─ Deployed"),
+    Typed("status", r"tag v2, \S+@sha256:[0-9a-f]{64}"),
+    Typed(f"rollback {ASKS}", "approval: reached"),
+    Typed(f"reject {WHO} --comment {WHY}", "rejected by ada"),
+    Typed("watch", "╭─ Held", 1),
+    Typed(f"deploy --image bad {ASKS}", "approval: reached"),
+    Typed(f"stop {WHO} --reason {WHY}", "StoppedByRequest", 3),
+    Typed("history", r"stopped by ada.*\\x9b2J\\u202e"),
+    Typed("report", r"\.html"),
+    Typed("wait -- true", "Unchanged"),
+    Typed("replace node-2", "Replaced"),
+    Typed("uninstall", "Removed"),
+)
+BLUE_GREEN = (
+    Typed("doctor --all", "0 FAIL"),
+    Typed("status", "tag v2"),
+    Typed("verify", "Healthy"),
+    Typed("recover", "they are a quorum"),
+    Typed("plan", "promote g1"),
+    Typed("watch", "╭─ Deployed"),
+    Typed("history", "Deployed"),
+    Typed("rollback", "you said no", 4, answer="n"),
+    Typed("replace b1", "you said no", 4, answer="n"),
+)
+RAFT_CHECK = Typed("raft check", SAFE, 4)
+
+
+class Session:
+    """Types commands in one folder. ``faults``: of all screens, so that one run shows them all."""
+
+    def __init__(self, folder):
+        self.folder, self.variables, self.faults = folder, {}, []
+
+    @contextlib.contextmanager
+    def running(self, typed, *more):
+        screen = Screen(
+            [*shlex.split(typed.line), *more], self.folder, self.variables, typed.answer
+        )
+        try:
+            yield screen
+        finally:
+            screen.close()
+            with (self.folder / "screens.log").open("a") as log:
+                log.write(f"$ {typed.line!r}\n{screen.text}\n")
+        found = faults(screen.received, laid_out=typed.laid_out)
+        if not re.search(typed.shows, " ".join(screen.text.split())):
+            found.append(f"it does not show {typed.shows}")
+        self.faults += [f"{typed.line.split()[0]}: {fault}" for fault in found]
+
+    def run(self, typed, *more):
+        with self.running(typed, *more) as screen:
+            if (code := screen.wait()) != typed.code:
+                self.faults.append(f"{typed.line!r} exits with {code}: {screen.text[-2000:]}")
+        return screen
+
+    @contextlib.contextmanager
+    def account_of(self, rehearsal, *more):
+        with self.running(rehearsal, *more) as screen:
+            screen.wait_for(rehearsal.shows)
+            self.variables |= re.findall(r"(AWS_\w+)=(\S+)", screen.text)
+            assert "AWS_ENDPOINT_URL" in self.variables
+            yield screen
+
+
+def test_no_command_is_left_out():
+    (commands,) = (one for one in parser()._actions if isinstance(one, argparse._SubParsersAction))
+    every = (PLAYGROUND, *GUARD, *BLUE_GREEN, RAFT_CHECK)
+    assert {typed.line.split()[0] for typed in every} == {*commands.choices}
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
+def test_the_life_of_a_guard(tmp_path):
+    session = Session(tmp_path)
+    with session.account_of(PLAYGROUND):
+        for typed in GUARD:
+            session.run(typed)
+    assert not session.faults, "\n".join(session.faults)
+
+
+@pytest.mark.slow
+def test_a_blue_green_deployment(tmp_path):
+    session, file = Session(tmp_path), quick(ETCD, tmp_path)
+    with session.account_of(Typed("rehearse --keep --rate 20", "logs: "), "--config", file) as kept:
+        (file,) = re.findall(r"quorumshift status --config (\S+)", kept.text)
+        for typed in BLUE_GREEN:
+            session.run(typed, "--config", file)
+    assert not session.faults, "\n".join(session.faults)
+
+
+@pytest.mark.parametrize("command", ["status", pytest.param("synth", marks=pytest.mark.slow)])
+def test_the_name_of_a_file_is_escaped(command, tmp_path):
+    session = Session(tmp_path)
+    session.run(Typed(command, SAFE, 2, laid_out=False), "--config", HOSTILE)
+    assert session.faults == []
+
+
+class HostileNode(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(500)
+        self.end_headers()
+        self.wfile.write(f"{HOSTILE} is what this node says".encode())
+
+
+@pytest.mark.parametrize(
+    ("variables", "is_red"), [({}, True), ({"NO_COLOR": "1"}, False), ({"TERM": "dumb"}, False)]
+)
+def test_our_colours_arrive_and_those_of_a_server_do_not(tmp_path, variables, is_red):
+    session = Session(tmp_path)
+    session.variables = variables
+    with ThreadingHTTPServer(("127.0.0.1", 0), HostileNode) as node:
+        threading.Thread(target=node.serve_forever).start()
+        try:
+            screen = session.run(RAFT_CHECK, f"127.0.0.1:{node.server_port}")
+        finally:
+            node.shutdown()
+    assert not session.faults, screen.text
+    assert ("\x1b[31;1mFAIL\x1b[0m" in screen.received) is is_red

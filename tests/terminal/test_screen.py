@@ -1,0 +1,37 @@
+"""The judge of terminals notices each kind of fault, and nothing else."""
+
+import pytest
+
+from tests.terminal.screen import ESCAPED, faults
+
+
+@pytest.mark.parametrize(
+    ("received", "fault"),
+    [
+        (r"\x1b[32mOK  \x1b[0m account", "a colour's code shows"),
+        *(
+            (f"stopped by {control}eve", "a control character arrives")
+            for control in ("\x1b[5m", "\x1b[2J", "\x07", "\x9b", "\r", "\u202e")
+        ),
+        ("node-1  " * 10 + "x", "too wide"),
+        ("田中  " * 14, "too wide"),
+        (f"node-1  voter  locked  {'a' * 64}", "too wide"),
+        ("fix: aws ecr create-repository\r\n  --repository-name a", "a command is broken"),
+        ("next  run `quorumshift resume\r\n      --skip baking`", "a command is broken"),
+    ],
+)
+def test_a_fault_is_noticed(received, fault):
+    assert [found.partition(":")[0] for found in faults(received)] == [fault]
+
+
+@pytest.mark.parametrize(
+    "received",
+    [
+        "\x1b[31;1mFAIL\x1b[0m" + " abc" * 19,
+        f"stopped by {ESCAPED}",
+        f"revision   etcd@sha256:{'a' * 64}",
+        f"    aws ecs update-service {'--option value ' * 9}",
+    ],
+)
+def test_colours_escaped_text_and_whole_ids_are_no_faults(received):
+    assert faults(received) == []
