@@ -181,7 +181,7 @@ class Account:
             ]
         }
 
-    def _repository(self, repositoryNames: list[str]) -> Any:
+    def _repository(self, repositoryNames: list[str], **_) -> Any:
         (name,) = repositoryNames
         if name not in self.repositories:
             return refusal("RepositoryNotFoundException")

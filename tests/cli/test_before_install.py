@@ -8,6 +8,7 @@ import shlex
 import pytest
 
 from quorumshift.cli.main import COMMANDS, _options, main, parser
+from quorumshift.config import load
 from tests.adapters.aws.api import refusal
 from tests.cli.accounts import REGION
 from tests.cli.test_adoption import run
@@ -80,3 +81,19 @@ def test_a_guard_that_may_exist_is_not_called_missing(executions, tmp_path):
     account.draft(file)
     account.executions = executions
     assert "no guard" not in run(account, file, "history")[2]
+
+
+def test_init_asks_for_the_tag_of_the_environment(tmp_path):
+    class Tagged(GuardedAccount):
+        def _answers(self):
+            answers = super()._answers()
+
+            def services(include=(), **given):
+                tags = [{"key": "Environment", "value": "staging"}] if "TAGS" in include else []
+                found = answers["describe_services"](**given)["services"]
+                return {"services": [service | {"tags": tags} for service in found]}
+
+            return answers | {"describe_services": services}
+
+    Tagged().draft(file := tmp_path / "quorumshift.toml")
+    assert load(file).environment.name == "staging"
