@@ -366,8 +366,8 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
 
 
 def tell(text: str) -> None:
-    """Print progress on standard error."""
-    print(fitted(text, sys.stderr), file=sys.stderr, flush=True)
+    """Print progress on standard error, in one write, so that no other thread gets between."""
+    print(fitted(f"{text}\n", sys.stderr), end="", file=sys.stderr, flush=True)
 
 
 def put(form: str, document: Any, as_text: Callable[[], str]) -> None:

@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
+from quorumshift.cli.service import tell
 from quorumshift.report.tables import stacked
 from quorumshift.report.wrapping import fitted, folded, shortened, width
 
@@ -57,6 +58,14 @@ def test_a_page_fits_the_terminal_behind_a_pipe(monkeypatch):
     monkeypatch.setattr("sys.stdout", io.StringIO())
     monkeypatch.setattr("sys.stderr", TERMINAL)
     assert width() == 80
+
+
+def test_a_line_and_its_end_are_one_write_so_that_threads_do_not_mix(monkeypatch):
+    writes, stream = [], io.StringIO()
+    stream.write = writes.append
+    monkeypatch.setattr("sys.stderr", stream)
+    tell("a task stops")
+    assert writes[0] == "a task stops\n"
 
 
 @given(st.lists(st.tuples(*[st.text("a-田", min_size=1, max_size=14)] * 6), min_size=1))

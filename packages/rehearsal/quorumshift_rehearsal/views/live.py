@@ -93,7 +93,7 @@ class Kept(View):
         head = log_line(f"{event.at:6.1f} s  ", text, self._stream)
         lines = [head, *(log_line(" " * 10, row, self._stream) for row in body.splitlines())]
         with contextlib.suppress(BrokenPipeError):
-            print(page("\n".join(lines)), file=self._stream, flush=True)
+            print(page("\n".join(lines) + "\n"), end="", file=self._stream, flush=True)
 
     def close(self) -> None:
         self._closed.set()
