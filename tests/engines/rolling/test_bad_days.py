@@ -225,7 +225,7 @@ def test_the_picture_of_a_hold_and_of_its_rollback_has_the_guards_words(cluster)
     at.somebody_deploys()
     at.until_ended()
     assert "2 of 3 voters are healthy; tolerance is 0" in picture()
-    assert picture().splitlines()[0].endswith("… ─╮")
+    assert "…" not in picture().splitlines()[0], "a name that does not fit is left out"
     at.run(0, "stop --no-wait")
     at.wait(5)
     at.until_ended()
