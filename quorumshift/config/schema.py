@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
+import functools
 import json
 import re
 import types
@@ -142,7 +143,8 @@ def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: Origin
     )
 
 
-def sections(kind: type[Any]) -> dict[str, tuple[str, Any]]:
+@functools.cache
+def sections(kind: type[Any]) -> Mapping[str, tuple[str, Any]]:
     """Return table → its field's name and type. A table that may repeat has a tuple as its type."""
     hints = typing.get_type_hints(kind)
     return {
@@ -151,7 +153,8 @@ def sections(kind: type[Any]) -> dict[str, tuple[str, Any]]:
     }
 
 
-def key_types(table: type[Any]) -> dict[str, Any]:
+@functools.cache
+def key_types(table: type[Any]) -> Mapping[str, Any]:
     """Return key → the type of its value. ``None`` is only a default: TOML cannot write it."""
     return {
         name: typing.get_args(hint)[0] if isinstance(hint, types.UnionType) else hint
