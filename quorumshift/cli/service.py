@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
 import functools
 import getpass
 import os
@@ -173,12 +172,19 @@ class Service(Wiring):
         self.names = written.names
         if written.layout.has_load_balancer:
             return written
+        from quorumshift.adapters.aws.functions import error_code
         from quorumshift.cli.installed import changed_keys, configuration_of, guard_of
 
         # The policy of an earlier release does not allow this, and `unlock` must need only ECS.
-        with contextlib.suppress(ObservationFailed):
+        try:
             self.installed = guard_of(lambda: self.account, written)
             self._lacks_stack = self.installed is None
+        except ObservationFailed as failure:
+            if error_code(failure).startswith("AccessDenied"):
+                tell(
+                    f"quorumshift goes by {options.config}, which may differ from what is "
+                    "installed, because the caller lacks cloudformation:GetTemplate"
+                )
         installed, verb = configuration_of(self.installed), getattr(options, "verb", "")
         if verb != "install" and (keys := changed_keys(installed, written)):
             tell(
@@ -201,8 +207,8 @@ class Service(Wiring):
             if _is_missing(failure):
                 return (
                     f"there is no guard {self.names.root} in {self.account.region}; run "
-                    f"`{_advice('install', self.options, with_file=True)}`. If you expected one, "
-                    f"check the region and the profile, or run `{_advice('list', self.options)}`"
+                    f"`{command_line('install', self.options, with_file=True)}`. If you expected one, "
+                    f"check the region and the profile, or run `{command_line('list', self.options)}`"
                 )
         return ""
 
@@ -299,12 +305,12 @@ def _load(options: argparse.Namespace) -> Configuration:
         if "guard" not in options or os.path.exists(options.config):
             raise
         raise InvalidConfiguration(
-            f"{error}. An installed guard needs no file: run `{_advice('list', options)}`, and "
+            f"{error}. An installed guard needs no file: run `{command_line('list', options)}`, and "
             "give --guard NAME"
         ) from None
 
 
-def _advice(command: str, options: argparse.Namespace, *, with_file: bool = False) -> str:
+def command_line(command: str, options: argparse.Namespace, *, with_file: bool = False) -> str:
     """Return the line that runs another command in the same account and region."""
     words = ["quorumshift", command]
     if with_file and options.config != default_configuration():

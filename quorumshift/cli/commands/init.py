@@ -11,7 +11,7 @@ from typing import Any
 from quorumshift import registry, starter
 from quorumshift.cli.errors import ExitCode, add_debug, ended
 from quorumshift.cli.output import put_text
-from quorumshift.cli.service import default_configuration, tell
+from quorumshift.cli.service import command_line, default_configuration, tell
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.text import and_list, page
 
@@ -94,7 +94,8 @@ def _run(options: argparse.Namespace) -> int:
         text, left = _from_service(options) if options.from_service else (draft(name), ())
         files = {target: page(text).encode()}
         first = "" if options.from_service else "describe your service there, then "
-        then = f"{'settle each to do, then ' if left else first}run `quorumshift doctor{which}`"
+        doctor = command_line("doctor", options, with_file=True)
+        then = f"{'settle each to do, then ' if left else first}run `{doctor}`"
     starter.create(files)
     for sentence in (*left, *(_unreadable(target, left) if options.from_service else ())):
         tell(f"to do: {sentence}")
