@@ -62,6 +62,7 @@ CREATE_DEPLOYMENT = "CreateDeployment"
 """Nobody knows whether a deployment exists while this state is at work."""
 NOTIFY_STARTED = "NotifyStarted"
 """The first state after a deployment was created."""
+WAIT_FOR_DEPLOYMENT = "WaitForDeployment"
 POLL_DEPLOYMENT = "PollDeployment"
 ROLLED_BACK = "RolledBack"
 SUPERSEDED = "Superseded"
@@ -185,7 +186,7 @@ DEPLOY = (
         DEPLOYMENT,
     ),
     State(
-        "WaitForDeployment",
+        WAIT_FOR_DEPLOYMENT,
         StateType.WAIT,
         "Waits until the next poll. Meanwhile CodeDeploy or ECS starts green beside blue, moves "
         "the traffic, and calls our hooks at each stage. The last hook starts the state machine "

@@ -468,8 +468,6 @@ class Installed(_Keys):
 
 
 class _Searched(TypedDict, total=False):
-    """``trouble``: why the search for clusters without a guard has failed; empty: it has not."""
-
     trouble: str
 
 
@@ -478,6 +476,7 @@ class Listed(_Searched):
 
     ``guards``: those of the region.
     ``unguarded``: what looks like a cluster, and has no guard.
+    ``trouble``: why the search for clusters without a guard has failed; empty: it has not.
     """
 
     guards: list[GuardRow]

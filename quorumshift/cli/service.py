@@ -205,10 +205,11 @@ class Service(Wiring):
                 next(self.executions.newest(1), None)
         except ObservationFailed as failure:
             if _is_missing(failure):
+                install = command_line("install", self.options, with_file=True)
                 return (
                     f"there is no guard {self.names.root} in {self.account.region}; run "
-                    f"`{command_line('install', self.options, with_file=True)}`. If you expected one, "
-                    f"check the region and the profile, or run `{command_line('list', self.options)}`"
+                    f"`{install}`. If you expected one, check the region and the profile, or run "
+                    f"`{command_line('list', self.options)}`"
                 )
         return ""
 
@@ -305,8 +306,8 @@ def _load(options: argparse.Namespace) -> Configuration:
         if "guard" not in options or os.path.exists(options.config):
             raise
         raise InvalidConfiguration(
-            f"{error}. An installed guard needs no file: run `{command_line('list', options)}`, and "
-            "give --guard NAME"
+            f"{error}. An installed guard needs no file: run `{command_line('list', options)}`, "
+            "and give --guard NAME"
         ) from None
 
 

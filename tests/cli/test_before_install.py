@@ -97,3 +97,12 @@ def test_init_asks_for_the_tag_of_the_environment(tmp_path):
 
     Tagged().draft(file := tmp_path / "quorumshift.toml")
     assert load(file).environment.name == "staging"
+
+
+def test_a_command_that_may_not_read_the_stack_says_that_it_goes_by_the_file(tmp_path):
+    class Denied(Unguarded):
+        def _answers(self):
+            return super()._answers() | {"get_template": refusal("AccessDenied")}
+
+    Unguarded().draft(file := tmp_path / "quorumshift.toml")
+    assert "the caller lacks cloudformation:GetTemplate" in run(Denied(), file, "history")[2]

@@ -28,7 +28,8 @@ def before_the_guard(lines, folder):
         account.percentages(name, 100, 200)
     answers, absent = account._answers(), refusal("ResourceNotFoundException")
     account._answers = lambda: {**answers, "invoke": absent}
-    return [run(account, Path("quorumshift.toml"), *line.split())[1] for line in lines]
+    printed = (run(account, Path("quorumshift.toml"), *line.split())[1] for line in lines)
+    return [text.replace("doctor --region us-east-1", "doctor") for text in printed]  # run adds it
 
 
 def guarded(*, deploying_for=None, faults="", code=0):

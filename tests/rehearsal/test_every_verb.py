@@ -81,7 +81,8 @@ def a_description_of_what_runs(stage: Stage) -> None:
     profile = ("--profile", "stage", "--region", REGION, "--debug")
     which = ("--from-service", "sample-cluster/sample")
     said, todo = stage.run(0, "init", *which, *profile, "--config", target)
-    assert said.strip().endswith(f"`quorumshift doctor --config {target}`")
+    advised = f"`quorumshift doctor --config {target} --region {REGION} --profile stage`"
+    assert said.strip().endswith(advised)
     assert todo.startswith("to do: adopt.service: quorumshift seems to deploy this service")
     assert todo.count("to do:") == 1
     page, _ = stage.run(0, "doctor", "--config", target)

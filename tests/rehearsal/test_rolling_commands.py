@@ -209,6 +209,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     policy = stage.run(0, "policy", "on-call", *where)[0]
     assert all(f"/{name}" in policy for name in configuration.ecs_services)
     assert stage.run(0, "policy", "on-call", "--guard", configuration.names.root)[0] == policy
+    assert "part 2 of" in stage.run(0, "policy", "install", "--part", "2")[1]
     assert stage.json(0, "uninstall", "--dry-run", *where)["ending"] == "previewed"
     with stage.on_a_terminal("no\n"):
         assert "Lambda::Function" in stage.run(4, "uninstall")[1]
@@ -281,7 +282,7 @@ STEPS = (
         uses=(
             "install --dry-run --yes --libraries --config --region --profile --debug --output",
             "install --skip-check --force",
-            "policy --config --guard --region --profile --debug",
+            "policy --part --config --guard --region --profile --debug",
             "uninstall --dry-run --yes --config --region --profile --debug --output",
         ),
     ),

@@ -15,8 +15,7 @@ from awsstage.ecs.tasks.health import listens
 from quorumshift.config import Configuration
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.data import from_json, table
-
-_BETWEEN_POLLS = "WaitForDeployment"
+from quorumshift.states import WAIT_FOR_DEPLOYMENT
 
 
 def delay_for_late_voters(
@@ -24,7 +23,9 @@ def delay_for_late_voters(
 ) -> float:
     """Return the real seconds that pass before a state of an execution: a poll's interval if the
     last one has missed voters, and all of them still listen on their Raft port."""
-    if state != _BETWEEN_POLLS or not (cluster := table(table(data, "observation"), "cluster")):
+    if state != WAIT_FOR_DEPLOYMENT:
+        return 0
+    if not (cluster := table(table(data, "observation"), "cluster")):
         return 0
     port, seconds = configuration.raft.port, configuration.deployment.poll_seconds
     missed = [node for node in from_json(ClusterObservation, cluster).voters if not node.report]

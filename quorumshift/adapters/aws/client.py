@@ -196,7 +196,7 @@ def _note_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
         error = parsed["Error"]
         said = error.get("Message") or ""
         if error.get("Code") in _DENIED and not _NAMED_ACTION.search(said):
-            error["Message"] = f"{parsed[_ACTION]} was denied. {said}".strip()
+            error["Message"] = f"{said} ({parsed[_ACTION]} was denied)".strip()
 
 
 def missing_action(error: botocore.exceptions.ClientError) -> str:
