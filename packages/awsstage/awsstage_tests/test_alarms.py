@@ -395,7 +395,7 @@ def test_data_from_before_the_release_never_count(world: World) -> None:
         pytest.param("." * 30 + "XXXX", False, id="a stall of four real seconds"),
         pytest.param("." * 30 + "X" * 25, True, id="most of a real minute"),
         pytest.param("XX", True, id="slow from the start"),
-        pytest.param("." * 30 + "   XX", True, id="slow in the group of a quick version"),
+        pytest.param("." * 30 + "   XX", True, id="slow after a quick trial"),
     ],
 )
 def test_a_mean_response_time_is_no_stricter_than_in_real_minutes(world, minutes, fires):
@@ -417,7 +417,7 @@ def test_a_mean_response_time_is_no_stricter_than_in_real_minutes(world, minutes
         at = group | {"Timestamp": datetime.fromtimestamp((bucket + 0.5) * period(world), UTC)}
         if seconds := {".": 0.01, "X": 3.0}.get(sign):
             data.append({**at, "MetricName": "TargetResponseTime", "Value": seconds})
-            data.append({**at, "MetricName": "HealthyHostCount", "Value": 3})
+            data.append({**at, "MetricName": "RequestCount", "Value": 3})
     cloudwatch.put_metric_data(Namespace=NAMESPACE, MetricData=data)
     AlarmEngine(world).evaluate(first + len(minutes) - 1)
     changes = [(one.data["alarm"], one.data["state"]) for one in world.events.all("alarm")]

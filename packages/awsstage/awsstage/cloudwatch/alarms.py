@@ -156,14 +156,14 @@ class AlarmEngine:
 
     def _real_period(self, measure: Measure, minutes: range) -> list[int]:
         """The scaled minutes of an unscaled period that ends with these. It goes back no further
-        than the group has had targets, because earlier ones were of another deployment."""
+        than the traffic has lasted: what came before a gap was a trial, or another version."""
 
-        def had_targets(minute: int) -> bool:
-            which = measure.namespace, "HealthyHostCount", measure.dimensions
+        def had_traffic(minute: int) -> bool:
+            which = measure.namespace, "RequestCount", measure.dimensions
             return self._store.statistic(*which, [minute, minute - 1]) is not None
 
         first = minutes.stop - round(len(minutes) * self.world.speed)
-        return [*minutes, *itertools.takewhile(had_targets, reversed(range(first, minutes.start)))]
+        return [*minutes, *itertools.takewhile(had_traffic, reversed(range(first, minutes.start)))]
 
     def _statistic(self, measure: Measure, minutes: Sequence[int]) -> float | None:
         counted = (minute for minute in minutes if minute >= self._first)
