@@ -290,7 +290,7 @@ def test_on_a_terminal_there_is_a_picture_which_leaves_the_terminal_clean(
         os.close(theirs)
         shown = read_until(terminal, "WaitForDeployment")
         process.send_signal(signal.SIGINT)
-        shown += read_until(terminal, "quorumshift stop drawn")
+        shown += read_until(terminal, "to stop it: quorumshift stop drawn")
     os.close(terminal)
     assert process.returncode == 130
     assert "app:1 → app:2" in shown
@@ -300,9 +300,9 @@ def test_on_a_terminal_there_is_a_picture_which_leaves_the_terminal_clean(
 
 
 def read_until(terminal: int, text: str) -> str:
-    """What comes from the terminal, up to ``text``."""
+    """What comes from the terminal, up to ``text``, which may be folded."""
     shown = b""
-    while text.encode() not in shown:
+    while text.encode() not in b" ".join(shown.split()):
         shown += os.read(terminal, 65536)
     return shown.decode()
 
