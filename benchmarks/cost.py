@@ -99,7 +99,7 @@ def measure(command: str) -> Section:
     month = Counter({what: count * DAYS for what, count in day.items()})
     month.update(dict.fromkeys(("invocations", "state transitions", "traces"), pings))
     month.update({"KMS key": kinds["AWS::KMS::Key"], "alarms": kinds["AWS::CloudWatch::Alarm"]})
-    month["metrics"] = 1
+    month["metrics"] = 2  # the gaps and the tolerance
     deployment = {**deployment, "metrics": _POLLED_METRICS / (DAYS * 24)}
     rows = [
         (

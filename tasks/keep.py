@@ -9,7 +9,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.poll import embedded
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.notice import kept
-from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
+from quorumshift.domain.recovery.gaps import METRIC, Gap, cannot_observe
 from quorumshift.domain.text import as_json, page
 from quorumshift.usecases.periodic import PeriodicResult
 from tasks.wiring import answers_ping, patience, wiring
@@ -22,8 +22,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     return run_and_report(lambda: wiring().periodic_reconciler.run(), context)
 
 
-def run_and_report(reconcile: Callable[[], PeriodicResult], context: object) -> dict[str, Any]:
-    """Run ``reconcile``, and notify the operator of what it found.
+def run_and_report(
+    reconcile: Callable[[], PeriodicResult],
+    context: object,
+    gap_of: Callable[[Exception], Gap] = lambda error: cannot_observe(str(error)),
+) -> dict[str, Any]:
+    """Run ``reconcile``, and notify the operator of what it found. ``gap_of``: words its failure.
 
     Prints the number of gaps as a metric: CloudWatch reads it from the log.
     """
@@ -34,7 +38,7 @@ def run_and_report(reconcile: Callable[[], PeriodicResult], context: object) -> 
         raise
     except Exception as error:
         _count(1)
-        w.alerter.report_gaps([cannot_observe(str(error))], w.clock.now())
+        w.alerter.report_gaps([gap_of(error)], w.clock.now())
         raise
     _count(len(found.gaps))
     if found.messages:

@@ -6,13 +6,16 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, cast
 
+from quorumshift.adapters.aws.table import NoTable, TableDenied
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.domain.cluster.naming import services_of_absent, stable_names
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.domain.handover.facts import derive_facts
-from quorumshift.domain.recovery.gaps import as_deployed
+from quorumshift.domain.recovery.gaps import Gap, as_deployed
+from quorumshift.guard.aws.alerts import gap_of_error
+from quorumshift.guard.aws.store import STATE
 from quorumshift.guard.decisions.identity import outsiders
 from quorumshift.guard.fitness import limits_of
 from quorumshift.guard.model.journals import Identity
@@ -76,6 +79,23 @@ def as_the_guard_sees(
     facts = derive_facts(cluster, judge.dialect, judge.policy)
     seen = Observation(facts, services, tuple(each), state, outsiders=outside)
     return seen, limits_of(settings)
+
+
+def gap_of_table(deployments: RollingDeployments) -> Gap | None:
+    """Return the gap of a guard whose table does not answer. That it denies this caller says
+    nothing about the guard."""
+    try:
+        deployments.store.table.get(STATE)
+    except TableDenied:
+        return None
+    except NoTable as error:
+        return gap_of_error(error, deployments.settings)
+    except Transient as error:
+        return replace(
+            gap_of_error(error, deployments.settings),
+            cause=f"Each new deployment waits, because {error}",
+        )
+    return None
 
 
 def predict(

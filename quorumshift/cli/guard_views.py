@@ -13,6 +13,7 @@ from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.functions import error_code
 from quorumshift.cli.guard_fleet import (
     as_the_guard_sees,
+    gap_of_table,
     observe_fleet,
     predict,
     reader_of,
@@ -30,8 +31,16 @@ from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.advice import hung, next_step, on_hold, takes_a_fix, with_advice
+from quorumshift.guard.decisions.advice import (
+    READ_LOGS,
+    hung,
+    next_step,
+    on_hold,
+    takes_a_fix,
+    with_advice,
+)
 from quorumshift.guard.decisions.gaps import gaps_of_growth
+from quorumshift.guard.decisions.outage import lacks_quorum
 from quorumshift.guard.decisions.requests import goes_back
 from quorumshift.guard.decisions.revisions import changing, versions_beside
 from quorumshift.guard.model.actions import Overrule
@@ -109,13 +118,23 @@ class GuardViews(Views):
         if advice and advice != (second := again()):  # a reply was lost, or there was an election
             advice = advice if again() == advice else second
         gaps = [*gaps_of_growth(known), *(with_advice(gap, advice) for gap in gaps)]
+        if (gap := gap_of_table(self._deployments)) and not self._predates_table():
+            gaps.append(gap)
+            advice = advice or f"{gap.fix}. {gap.cause}"
         found = super().health(seen, gaps)
+        if is_lost := lacks_quorum(seen):
+            found["quorum"] = False
         if not advice and (record := on_hold(known)):
             twins = bool((hold := self.hold()) and hold.twins)
             command = record.way_out(twins=twins) or None
             return found | {"next": record.ways_out(twins=twins), "nextCommand": command}
-        advice = advice or next((gap.fix for gap in gaps if gap.code == QUORUM_LOST), "")
+        if is_lost or any(gap.code == QUORUM_LOST for gap in gaps):
+            advice = advice or READ_LOGS
         return found | ({"next": advice} if advice else {})
+
+    def _predates_table(self) -> bool:
+        release = self.service.release
+        return bool(release and release.predates_table)
 
     @cached_property
     def _unlock(self) -> Unlock | None:

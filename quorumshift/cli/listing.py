@@ -11,12 +11,15 @@ from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.adapters.aws.guards import InstalledGuard
+from quorumshift.cli.guard_fleet import gap_of_table
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.state import find_lost_quorum
-from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.domain.overview import GuardRow
-from quorumshift.guard.decisions.outage import says_leaderless
+from quorumshift.domain.releases import StackRelease
+from quorumshift.guard.decisions.outage import lacks_quorum
+from quorumshift.guard.model.journals import Journal
 from quorumshift.guard.model.record import BACK
 from quorumshift.names import Names
 from quorumshift.wiring import Wiring
@@ -34,6 +37,7 @@ class _Reader(Wiring):
     def __init__(self, guard: InstalledGuard, client: Callable[..., Client]) -> None:
         super().__init__(Settings.read(guard.variables), client)
         self.names = Names(guard.name, guard.services[0])
+        self._release = StackRelease(guard.release, ())
 
     @property
     def context(self) -> Context:
@@ -51,12 +55,22 @@ class _Reader(Wiring):
             return {"phase": "paused"}
         return {"phase": "rolling back" if active.endswith(BACK) else "deploying"}
 
+    def troubles(self) -> dict[str, Any]:
+        """Return what the guard has reported, and not yet as over."""
+        deployments = cast("RollingDeployments", self.deployments)
+        try:
+            troubles = deployments.store.named(Journal.TROUBLES).newest_first()
+        except Transient:
+            gap = None if self._release.predates_table else gap_of_table(deployments)
+            return {"trouble": gap.sentence} if gap else {}
+        return {"reported": tuple(sorted(trouble.event for trouble in troubles))}
+
     def health(self) -> dict[str, Any]:
         seen = (
             ObserveFunction(self.client("lambda"), self.deployments, self.names).look(None).cluster
         )
         found, quorum = assess(seen, self.policy).evidence, None
-        if find_lost_quorum(seen) or says_leaderless(seen):
+        if find_lost_quorum(seen) or lacks_quorum(seen):
             quorum = False
         elif found.leader and found.tolerance is not None and not seen.declared:
             quorum = found.tolerance >= 0
@@ -73,7 +87,7 @@ def rows_of(
         row = GuardRow(guard.name, guard.cluster, guard.services, guard.release)
         if not guard.variables:
             return replace(row, trouble="its functions do not exist; look at its stack")
-        for read in (_Reader.phase, _Reader.health):
+        for read in (_Reader.phase, _Reader.troubles, _Reader.health):
             try:
                 with readable_errors(Names(guard.name)):
                     row = replace(row, **read(_Reader(guard, client)))

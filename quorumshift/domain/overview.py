@@ -19,6 +19,7 @@ class GuardRow:
     ``phase``: ``idle``, ``deploying``, ``rolling back``, ``held``, ``paused`` or ``unlocked``;
     empty: unknown.
     ``trouble``: why something is not known.
+    ``reported``: the event of each trouble that it has reported, and not yet as over.
     """
 
     guard: str
@@ -30,6 +31,7 @@ class GuardRow:
     nodes: int = 0
     phase: str = ""
     trouble: str = ""
+    reported: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

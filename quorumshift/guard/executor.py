@@ -11,6 +11,7 @@ from botocore.exceptions import ClientError
 from quorumshift.config.settings import Settings
 from quorumshift.domain.deployment.marks import build_mark
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
+from quorumshift.guard.aws import alerts
 from quorumshift.guard.aws.action_log import ActionLog
 from quorumshift.guard.aws.fleet import Fleet, is_full
 from quorumshift.guard.aws.images import Pinner
@@ -169,8 +170,9 @@ class Executor:
                 return self._claim_turn(action)
             case AddEvidence(deployment_id, result):
                 self.store.evidence.write(deployment_id, result)
-            case Publish(subject, message):
-                ports.topic.publish(subject, message)
+            case Publish():
+                guard = self.settings.dashboard or self.settings.service
+                alerts.send(action, guard, ports.topic, self.store)
             case Overrule():
                 pass
             case _:
@@ -209,7 +211,8 @@ class Executor:
                 return
             self.execute(Append(Journal.UNLOCKS, action.unlock))
         notification = word(action, self.settings, observation)
-        self.publish(notification.subject, notification.message)
+        subject = notification.subject
+        self.execute(Publish(subject, notification.message, why=subject, can_wait=action.can_wait))
         if action.once:
             sent.claim(action.once)  # only now, so that a message that fails is sent again
 

@@ -18,7 +18,7 @@ from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.recovery.periodic import RENEW_BELOW
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.aws import older_commands
+from quorumshift.guard.aws import alerts, older_commands
 from quorumshift.guard.aws.fleet import Listings
 from quorumshift.guard.decisions import pacing
 from quorumshift.guard.decisions.identity import outsiders, recognised, sparing
@@ -27,6 +27,7 @@ from quorumshift.guard.decisions.rules import row_of
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.fitness import limits_of
 from quorumshift.guard.model.actions import Machine
+from quorumshift.guard.model.alerts import Trouble
 from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.journals import Identity, Journal, Reported, Told
 from quorumshift.guard.model.knowledge import Invocation, Knowledge, OldLocks, Polled, Unread
@@ -104,6 +105,10 @@ class Observer:
     def reported_gaps(self, known: Knowledge) -> tuple[Told, ...]:
         """Read which gaps were reported, and when."""
         return tuple(self._store.named(Journal.GAPS).newest_first())
+
+    def troubles(self, known: Knowledge) -> tuple[Trouble, ...]:
+        """Read which troubles were reported, and have had no all-clear."""
+        return alerts.open_troubles(self._store)
 
     def done_after(self, known: Knowledge) -> str | None:
         """Read after which ending of a deployment ``done`` was last sent."""

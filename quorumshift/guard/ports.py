@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
     from quorumshift.domain.cluster.policy import Capabilities
     from quorumshift.ports.deployments import AlarmReader, ExecutionSequence
-    from quorumshift.ports.system import Notifier
+    from quorumshift.ports.system import Topic
     from quorumshift.usecases.bootstrap import Bootstrapper
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.maintenance import Maintainer
@@ -33,7 +33,7 @@ class Ports(Protocol):
     protection: EcsTaskProtection
     replacer: NodeReplacer
     snapshots: Snapshots
-    topic: Notifier
+    topic: Topic
 
     def sequence(self, machine: str) -> ExecutionSequence:
         """Return the executions of a state machine."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 if TYPE_CHECKING:
@@ -16,6 +16,13 @@ class Notifier(Protocol):
 
     def publish(self, subject: str, message: str) -> None:
         """Send one message. The subject is cut to one line of 99 characters."""
+
+
+class Topic(Protocol):
+    """A notifier whose subscribers can filter."""
+
+    def publish(self, subject: str, message: str, attributes: Mapping[str, str]) -> None:
+        """Send one message with these attributes."""
 
 
 class SentMessages(Protocol):

@@ -20,7 +20,9 @@ def answers(found: Status) -> dict[str, Any]:
     """Return the keys ``quorum``, ``tolerance``, ``next`` and ``nextCommand`` of a status."""
     evidence = table(table(found, "cluster"), "evidence")
     tolerance, quorum = evidence.get("tolerance"), None
-    if any(gap["code"] == QUORUM_LOST for gap in found.get("gaps", ())):
+    if found.get("quorum") is False or any(
+        gap["code"] == QUORUM_LOST for gap in found.get("gaps", ())
+    ):
         quorum = False
     elif evidence.get("leader") and isinstance(tolerance, int) and tolerance >= 0:
         quorum = True

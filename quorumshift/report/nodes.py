@@ -174,7 +174,7 @@ def _one_for_each_node(rows: Sequence[NodeRow]) -> list[NodeRow]:
     rows = as_shown(rows)
     twice = {row.name for row in rows if row.task} & {row.name for row in rows if not row.task}
     return [
-        replace(row, readiness="down") if row.name in twice else row
+        replace(row, readiness="unreachable") if row.name in twice else row
         for row in rows
         if row.task or row.name not in twice
     ]

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.guard.aws.alerts import gap_of_error
 from tasks.keep import run_and_report
 from tasks.rolling.wiring import reconcile
-from tasks.wiring import answers_ping
+from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Takes and returns the same data as ``tasks/keep.py``."""
-    return run_and_report(lambda: reconcile(is_scheduled=True, maintains=True), context)
+    return run_and_report(
+        lambda: reconcile(is_scheduled=True, maintains=True),
+        context,
+        lambda error: gap_of_error(error, wiring().settings),
+    )

@@ -8,6 +8,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
+from quorumshift.domain.deployment.poll import TOLERANCE, embedded
+from quorumshift.domain.text import as_json
 from quorumshift.guard.model.carried import last_cache
 from quorumshift.guard.model.knowledge import Invocation, Knowledge
 from quorumshift.guard.model.memory import Poll
@@ -65,6 +67,7 @@ def follow(data: DeployState, last: Poll) -> Poll:
 def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
     """Do what is due on the schedule, or after an event."""
     from quorumshift.guard.decisions import routines
+    from quorumshift.guard.decisions.gaps import is_hold
     from quorumshift.usecases.periodic import PeriodicResult
 
     now = wiring().clock.now()
@@ -73,7 +76,14 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
     )
     routine, asker = (routines.SCHEDULE, "schedule") if is_scheduled else (routines.EVENT, "event")
     notes = run(routine, invocation, deployments(asker)).notes
-    return PeriodicResult(notes.done, notes.failed, notes.news, notes.gaps)
+    if notes.tolerance is not None:
+        print(
+            as_json(
+                embedded(wiring().settings.store, now, {TOLERANCE: notes.tolerance}), indent=None
+            )
+        )
+    gaps = tuple(gap for gap in notes.gaps if not is_hold(gap))
+    return PeriodicResult(notes.done, notes.failed, notes.news, gaps)
 
 
 def observe() -> Knowledge:

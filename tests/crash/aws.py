@@ -59,6 +59,7 @@ class Aws:
         self._service = service
         self._engine = engine
         self._machines = machines
+        self.attributes: list[dict[str, str]] = []
         self.messages: list[tuple[float, str, str]] = []
         self.unserved: list[str] = []
         self.suspended: set[str] = {"ScheduledScalingSuspended"}
@@ -336,7 +337,11 @@ class Aws:
 
     # What is left of AWS
 
-    def _publish(self, Subject: str, Message: str, **_: Any) -> dict[str, Any]:
+    def _publish(
+        self, Subject: str, Message: str, MessageAttributes: Any = None, **_: Any
+    ) -> dict[str, Any]:
+        typed = MessageAttributes or {}
+        self.attributes.append({name: value["StringValue"] for name, value in typed.items()})
         self.messages.append((self._hub.now, Subject, Message))
         measured = self._hub.now - MEASURED_SECONDS
         served = self._service.serving() or self._service.led_at > measured

@@ -221,12 +221,11 @@ def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
 def test_a_lasting_trouble_is_repeated_at_growing_intervals():
     told, hours = (), []
     for now in range(0, 72 * 3600, 600):
-        due = reminders.due(told := reminders.lasting(told, ["down"], now), ["down"], now)
+        due = reminders.due(told := reminders.lasting(told, ["down"]), ["down"], now)
         told, hours = reminders.after_telling(told, due, now), hours + [now / 3600] * len(due)
     assert hours == [0, 1, 5, 21, 45, 69]
     assert reminders.due(told, ["down", "other"], now) == ["other"]
-    assert reminders.lasting(told, [], 70 * 3600 - 1) == told
-    assert reminders.lasting(told, [], 70 * 3600) == ()
+    assert reminders.lasting(told, []) == ()
     assert reminders.interval(0) == 3600
 
 

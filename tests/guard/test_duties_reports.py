@@ -52,7 +52,8 @@ def test_the_end_of_an_unlock_is_reported():
     {
         "at rest": (
             HEALTHY,
-            "run `quorumshift rollback`, unless you know of another cause than the version",
+            "run `quorumshift rollback`, unless you know of another cause than the version. "
+            "This was seen just after deployment r-1: s1 crashed",
         ),
         "in a hold": (observed(ONE_NEW, HELD), LOOK_OUTSIDE),
     },

@@ -155,7 +155,7 @@ def test_an_outage_is_reported_when_two_observations_show_it(changes, start, end
     first = warnings.warn_of_outage(changed(BLOCKED, **changes))
     assert not sent(first)
     message = sent(warnings.warn_of_outage(first.known))
-    assert message.startswith(f"waits for nodes that are down: {start}")
+    assert message.startswith(f"waits for nodes that are unreachable or not ready: {start}")
     assert message.endswith(end)
 
 

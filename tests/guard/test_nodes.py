@@ -91,9 +91,11 @@ def test_the_health_in_words():
     assert health(STEADY, desired=5) == "3 of 5 voters are healthy: tolerance is 1."
     assert health(STEADY, n1=LAGS, n2=LAGS).startswith("1 of 3 voters are healthy: tolerance is 0.")
     assert health(STEADY, n2=DOWN).endswith("tolerance is 0. n2 does not answer.")
-    assert health(EACH, n2=DOWN).endswith("tolerance is 0. s2 (n2) is down.")
+    assert health(EACH, n2=DOWN).endswith("tolerance is 0. s2 (n2) is unreachable.")
     assert health("good0 good0 good0 | good0:failed").endswith("tolerance is 1. s1 is down.")
-    assert health("good0 good0 good0 | good0 good0", n3=DOWN, n4=DOWN).endswith("s1 (n3) is down.")
+    assert health("good0 good0 good0 | good0 good0", n3=DOWN, n4=DOWN).endswith(
+        "s1 (n3) is unreachable."
+    )
     assert "It is odd" in health(STEADY, **ODD)
     assert "there is no quorum" in health(STEADY, n0=DOWN, n1=DOWN, n2=DOWN)
     assert "ready" in health(STEADY, cluster=DECLARED["cluster"])

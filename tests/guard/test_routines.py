@@ -9,6 +9,7 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.guard.decisions import duties, routines
 from quorumshift.guard.decisions.duties import steps
+from quorumshift.guard.model import alerts
 from quorumshift.guard.model.knowledge import Knowledge, Notes, Reading
 from quorumshift.guard.model.notifications import (
     FailedLate,
@@ -17,6 +18,7 @@ from quorumshift.guard.model.notifications import (
     NodesDue,
     NotGuarded,
     Notify,
+    Over,
     QuorumLost,
     UnlockChanged,
     Waits,
@@ -69,6 +71,7 @@ def test_each_message_has_a_wording():
         NotGuarded((Gap("code", "It is gone", "look"),)),
         HealthChanged("s1 is down.", "look", is_well=False),
         FailedLate(Watch("r-1", 2000), "s1 is down.", "look"),
+        Over(alerts.OUTAGE, 900),
         NodesDue("AWS retires s1."),
     ]
     unworded = {kind.__name__ for kind in Notify.__subclasses__()} - {"Publish"}

@@ -4,9 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from quorumshift.guard.decisions.advice import next_step
 from quorumshift.guard.decisions.watch import observed
+from quorumshift.guard.model.observation import Limits
 from quorumshift.guard.model.state import Watch
-from tests.guard.observations import DOWN, observation, says
+from tests.guard.observations import DOWN, OUTSIDE, observation, says
 
 THREE = "new1 new1 new1"
 TASKS = tuple(f"s0/new1/{n}" for n in range(3))
@@ -91,3 +93,19 @@ def test_a_new_voter_is_not_blamed_for_old_ones_that_hang():
     watch = replace(WATCH, since=500.0, voters=TASKS[2:], unwell=TASKS[2:])
     keys = {"n0": DOWN, "n1": DOWN, "n2": says(leader=None)}
     assert not after(watch, "new1 new1 new1@600", **keys).failure
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [{"n2": OUTSIDE | {"leaving": True}}, {"n2": OUTSIDE, "desired": 3}],
+    ids=["replace", "a scale-in"],
+)
+def test_a_node_that_was_removed_on_purpose_has_not_failed(keys):
+    found = after(replace(WATCH, unwell=TASKS[2:]), f"{THREE} new1", **keys)
+    assert (found.failure, TASKS[2] in found.voters) == ("", False)
+    seen = observation(f"{THREE} new1", at=9000.0, **keys)
+    assert next_step(seen, Limits(True, 900, 0, None)) == ""
+
+
+def test_a_node_that_has_lost_its_seat_without_a_successor_has_failed():
+    assert after(replace(WATCH, unwell=TASKS[2:]), n2=OUTSIDE).failure.startswith("n2 ")

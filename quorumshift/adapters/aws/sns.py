@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.domain.messages.notice import subject_line
@@ -11,16 +12,23 @@ _LONGEST_MESSAGE = 60_000
 
 
 class SnsNotifier:
-    """Implements ``ports.Notifier``."""
+    """Implements ``ports.Notifier`` and ``ports.Topic``."""
 
     def __init__(self, sns: Any, topic: str) -> None:
         self._sns = sns
         self._topic = topic
 
-    def publish(self, subject: str, message: str) -> None:
+    def publish(
+        self, subject: str, message: str, attributes: Mapping[str, str] | None = None
+    ) -> None:
         """Send one message. Characters that UTF-8 cannot hold become question marks."""
+        typed = {
+            name: {"DataType": "String", "StringValue": value}
+            for name, value in (attributes or {}).items()
+        }
         self._sns.publish(
             TopicArn=self._topic,
             Subject=subject_line(subject),
             Message=message[:_LONGEST_MESSAGE].encode(errors="replace").decode(),
+            **({"MessageAttributes": typed} if typed else {}),
         )

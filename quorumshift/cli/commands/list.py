@@ -103,6 +103,9 @@ def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
         for line, row in zip(others, rows, strict=True):
             lines += [line, *folded("  in ", row.cluster)]
     lines += (line for one in rows if one.trouble for line in folded(f"{one.guard}: ", one.trouble))
+    for row in (row for row in rows if row.reported):
+        status = f"`quorumshift status --guard {row.guard} --region {region}`"
+        lines += folded(f"{row.guard}: ", f"reported {', '.join(row.reported)}; see {status}")
     return "\n".join(lines)
 
 

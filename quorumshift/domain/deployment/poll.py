@@ -388,6 +388,7 @@ def where_it_is(seen: DeploymentObservation) -> str:
 NAMESPACE = "quorumshift"
 DIMENSION = "Service"
 VOTERS, LEADER_CHANGES, LAG, GREEN_TRAFFIC = "Voters", "LeaderChanges", "Lag", "GreenTraffic"
+TOLERANCE = "Tolerance"
 _UNITS = {GREEN_TRAFFIC: "Percent"}
 
 

@@ -170,8 +170,8 @@ def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) 
     """Report that the cluster tolerates more or fewer failures than by the last message.
     ``advice``: what to do, as a clause."""
     title = f"the Raft cluster is {'healthy again' if well else 'not healthy'}"
-    usual = " Read the log of the node that is down, and bring it back or replace it."
-    then = "" if well else f" Next: {advice}." if advice else usual
+    usual = " Read the log of that node, and bring it back or replace it."
+    then = f" Next: {advice}." if advice else "" if well else usual
     return compose(
         service,
         title,

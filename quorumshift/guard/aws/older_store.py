@@ -26,6 +26,7 @@ class OlderStore:
     has_table = False
 
     def __init__(self, store: Store) -> None:
+        self.table = store.table
         self.stream = store.stream
         self.audit = store.audit
         self.evidence = store.evidence.log

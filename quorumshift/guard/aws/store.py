@@ -32,6 +32,7 @@ from quorumshift.domain.maintenance.notices import KEPT_SECONDS, MOST_NOTICES, N
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.text import one_line
 from quorumshift.guard.decisions import older
+from quorumshift.guard.model.alerts import Trouble
 from quorumshift.guard.model.journals import Identity, Journal, Reported, Told
 from quorumshift.guard.model.record import Record
 from quorumshift.guard.model.state import Migration, State
@@ -56,6 +57,7 @@ _JOURNALS: dict[Journal, tuple[type, int, bool]] = {
     Journal.HEALTH: (Reported, 1, False),
     Journal.OUTAGES: (Told, _MOST_VALUES, False),
     Journal.GAPS: (Told, _MOST_VALUES, False),
+    Journal.TROUBLES: (Trouble, _MOST_VALUES, False),
     Journal.UNLOCKS: (Unlock, _MOST_VALUES, True),
 }
 """The type of a journal's values, how many it keeps, and whether the evidence log gets them too."""

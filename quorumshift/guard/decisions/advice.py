@@ -27,11 +27,14 @@ from quorumshift.guard.decisions.outage import (
     outage,
     says_leaderless,
 )
+from quorumshift.guard.decisions.watch import dismissed
 from quorumshift.guard.model.observation import Limits, Observation
 from quorumshift.guard.model.record import Record, Status
 from quorumshift.guard.model.services import ServiceTasks, as_nodes
+from quorumshift.guard.model.state import Watch
 
 _BLIND = "check with `quorumshift doctor` that the functions reach the nodes"
+READ_LOGS = "stop no task, and read the nodes' logs"
 WITHOUT_SNAPSHOT = (
     "mend why the snapshot fails, and the deployment goes on by itself; `resume --skip snapshot` "
     "goes on without one"
@@ -52,7 +55,7 @@ def next_step(observation: Observation, limits: Limits) -> str:
     watch = observation.state.watch if observation.state.has_failed_late and not record else None
     if watch and not watch.no_way_back:
         back = "run `quorumshift rollback`, unless you know of another cause than the version"
-        return "deploy a fixed version" if watch.irreversible else back
+        return _after_failure("deploy a fixed version" if watch.irreversible else back, watch)
     first = f"{LOOK_OUTSIDE}. Then " if watch else ""
     is_unsure = watch and is_echo(observation.facts.observation)  # a second node may keep crashing
     if not is_unsure and (nodes := hung(observation, limits)):
@@ -67,10 +70,22 @@ def next_step(observation: Observation, limits: Limits) -> str:
     ):
         return WITHOUT_SNAPSHOT
     return (
-        f"{first}deploy a fix in your usual way"
+        _after_failure(f"{first}deploy a fix in your usual way", watch)
         if watch
         else _advice_if_never_spare(observation, limits)
     )
+
+
+def _after_failure(advice: str, watch: Watch) -> str:
+    """Add the late failure to the advice that follows from it. The nodes may show it no longer."""
+    failure = watch.failure.replace("`", "'").rstrip(". ")  # ECS's words must name no command
+    return f"{advice}. This was seen just after deployment {watch.deployment}: {failure}"
+
+
+def what_to_do(observation: Observation, limits: Limits) -> str:
+    """Return the next step, or else how the hold ends; empty: nothing."""
+    held = on_hold(observation)
+    return next_step(observation, limits) or (held.ways_out() if held else "")
 
 
 def _advice_if_never_spare(observation: Observation, limits: Limits) -> str:
@@ -251,6 +266,8 @@ def hung(observation: Observation, limits: Limits) -> list[Node]:
     elif facts.known and not cluster.unsupported:
         needed = cluster.desired - 1 if cluster.declared else quorum(len(cluster.voters))
         out = [node for node in cluster.nodes if not _takes_part(node, declared=cluster.declared)]
+        removed = dismissed(facts) - {node.task for node in cluster.voters}
+        out = [node for node in out if node.task not in removed]
         spare = out if len(facts.health.healthy) >= needed else []
     else:
         return []
@@ -284,7 +301,7 @@ def with_advice(gap: Gap, advice: str) -> Gap:
     """Return a gap with the advice that fits the guard: ``recover`` may refuse."""
     if gap.code != QUORUM_LOST:
         return gap
-    return replace(gap, fix=advice or "stop no task, and read the nodes' logs")
+    return replace(gap, fix=advice or READ_LOGS)
 
 
 def _advice_to_recover(lost: LostQuorum, limits: Limits) -> str:

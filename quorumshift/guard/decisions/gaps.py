@@ -7,11 +7,12 @@ from dataclasses import replace
 
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.advice import next_step, on_hold, with_advice
+from quorumshift.guard.decisions.advice import what_to_do, with_advice
 from quorumshift.guard.decisions.identity import GROWN
 from quorumshift.guard.decisions.verdict import why_locks_run_out
 from quorumshift.guard.model.observation import Limits, Observation
 
+_HELD = "held-"
 _ON_PURPOSE = "; or, if the data may be lost, set cluster.may_scale_to_zero"
 
 
@@ -32,10 +33,8 @@ def gaps_of(observation: Observation, limits: Limits) -> Iterator[Gap]:
     yield from gaps_of_growth(observation)
     for gap in find_gaps(cluster, observation.facts.policy) if observation.services else ():
         to_zero = gap.code == "too-few-tasks" and not cluster.desired
-        held = on_hold(observation)
-        advice = next_step(observation, limits) or (held.ways_out() if held else "")
         fix = gap.fix + _ON_PURPOSE if to_zero else gap.fix
-        yield with_advice(replace(gap, fix=fix), advice)
+        yield with_advice(replace(gap, fix=fix), what_to_do(observation, limits))
 
 
 def gaps_of_growth(observation: Observation) -> Iterator[Gap]:
@@ -43,6 +42,11 @@ def gaps_of_growth(observation: Observation) -> Iterator[Gap]:
     if observation.outsiders:
         cause = f"No guarded service runs the voter {and_list(observation.outsiders)}"
         yield Gap("unguarded-voters", f"{cause}, so nothing locks it", GROWN)
+
+
+def is_hold(gap: Gap) -> bool:
+    """Whether it only reminds of a hold. The voters are still locked, so that pages nobody."""
+    return gap.code.startswith(_HELD)
 
 
 def gaps_of_hold(observation: Observation) -> Iterator[Gap]:
@@ -54,6 +58,6 @@ def gaps_of_hold(observation: Observation) -> Iterator[Gap]:
     ways = record.ways_out()
     expiry = first_expiry(observation.facts.observation)
     cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
-    yield Gap(f"held-{record.id}", f"{cause}. Now {observation.health.rstrip('.')}", ways)
+    yield Gap(f"{_HELD}{record.id}", f"{cause}. Now {observation.health.rstrip('.')}", ways)
     if why := why_locks_run_out(observation):  # its code is new each hour, and so is its message
         yield Gap(f"locks-run-out-{observation.at // 3600:.0f}", why, ways, expiry)

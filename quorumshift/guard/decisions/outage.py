@@ -11,6 +11,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, quorum
+from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.handover.locks import is_ours, is_pinned, lock_step
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.text import and_list
@@ -100,6 +101,13 @@ def says_leaderless(cluster: ClusterObservation) -> bool:
     """Whether some nodes answer, and none of them knows a leader."""
     reports = [node.report for node in cluster.nodes if node.report]
     return bool(reports) and not (cluster.declared or any(report.leader for report in reports))
+
+
+def lacks_quorum(cluster: ClusterObservation) -> bool:
+    """Whether the quorum is known to be lost: the nodes say so, or too few tasks are left."""
+    if any(node.report for node in cluster.nodes) or cluster.declared:
+        return says_leaderless(cluster) or bool(find_lost_quorum(cluster))
+    return sum(bool(node.task) for node in cluster.nodes) < quorum(cluster.desired_voters)
 
 
 def known_broken(cluster: ClusterObservation, services: Services) -> list[Node]:

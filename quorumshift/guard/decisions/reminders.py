@@ -27,8 +27,6 @@ def after_telling(reports: Sequence[Told], causes: Collection[str], now: float) 
     return (*new, *(report for report in reports if report.cause not in causes))
 
 
-def lasting(reports: Sequence[Told], causes: Collection[str], now: float) -> tuple[Told, ...]:
-    """Forget the troubles that are over. One that comes and goes is reported hourly at most."""
-    return tuple(
-        report for report in reports if report.cause in causes or now - report.at < interval(1)
-    )
+def lasting(reports: Sequence[Told], causes: Collection[str]) -> tuple[Told, ...]:
+    """Forget the troubles that are over. One that returns after its all-clear is news again."""
+    return tuple(report for report in reports if report.cause in causes)

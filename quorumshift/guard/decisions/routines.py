@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.guard.decisions.duties import (
+    all_clear,
     deployment,
     idle,
     repair,
@@ -67,6 +68,7 @@ REPAIR = Routine(
     (
         repair.start_successor,
         *_KEEP_STATE,
+        all_clear.report_end_of_outage,
         repair.decide_or_end,
         *_CARRY_OUT,
         repair.report_lasting_outage,
@@ -108,7 +110,9 @@ SCHEDULE = Routine(
         *EVENT.duties,
         reports.confirm_troubles,
         reports.report_gaps,
+        all_clear.report_ends,
         reports.report_health,
+        reports.measure_tolerance,
         idle.store_log_position,
         idle.finish_replacement,
     )

@@ -31,6 +31,18 @@ def begun(record: Record, services: Services, now: float, *, no_way_back: bool) 
     )
 
 
+def dismissed(facts: Facts) -> set[str | None]:
+    """Return the tasks that leave on purpose: the one that ``replace`` has a successor for, and
+    those that a whole cluster has no seat for, as after a scale-in. Removed, they hang or exit."""
+    cluster = facts.observation
+    is_whole = not cluster.declared and len(facts.health.healthy) >= cluster.desired_voters
+    return {
+        node.task
+        for node in cluster.nodes
+        if node.leaving or (is_whole and node not in cluster.voters)
+    }
+
+
 def observed(watch: Watch, facts: Facts, services: Services) -> Watch | None:
     """Return the watch after one observation; ``None``: it is over. A failure is remembered until
     the cluster is whole, and ECS remembers no failed task."""
@@ -43,7 +55,8 @@ def observed(watch: Watch, facts: Facts, services: Services) -> Watch | None:
             task.failure or (task.wanted and task.arn not in healthy) for _, task in current
         )
         return watch if watch.failure and (troubled or cluster.at < watch.until) else None
-    voters = [(name, task) for name, task in current if task.arn in {*watch.voters, *healthy}]
+    watched = {*watch.voters, *healthy} - dismissed(facts)
+    voters = [(name, task) for name, task in current if task.arn in watched]
     for name, task in voters:
         if task.failure:
             return replace(watch, failure=f"a task of {name} stopped: {task.failure.reason}")

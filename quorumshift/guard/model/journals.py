@@ -18,6 +18,8 @@ class Journal(StrEnum):
     HEALTH = "health"
     OUTAGES = "outages"
     GAPS = "gaps"
+    TROUBLES = "troubles"
+    """Those that were reported, and have had no all-clear."""
     TURN = "turn"
     """When a reconciler is going to observe for all events until then, and its random number."""
     UNLOCKS = "unlocks"

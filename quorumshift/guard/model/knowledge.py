@@ -19,6 +19,7 @@ from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.guard.model.alerts import Trouble
 from quorumshift.guard.model.cache import Applied, Cache
 from quorumshift.guard.model.journals import Identity, Reported, Told
 from quorumshift.guard.model.memory import Poll
@@ -128,6 +129,8 @@ class Notes:
     news: tuple[str, ...] = ()
     gaps: tuple[Gap, ...] = ()
     """These four are the result of a reconciler."""
+    tolerance: int | None = None
+    """For the metric; ``None``: it was not measured."""
     next_poll: int | None = None
     """Seconds until the repair loop or the watch goes on; ``None``: it is done."""
 
@@ -178,6 +181,7 @@ class Knowledge:
     reported_health = Reading[Reported | None]()
     reported_outages = Reading[tuple[Told, ...]]()
     reported_gaps = Reading[tuple[Told, ...]]()
+    troubles = Reading[tuple[Trouble, ...]]()
     done_after = Reading[str | None]()
     emptied_at = Reading[float | None]()
     older_stop = Reading[bool]()

@@ -8,6 +8,7 @@ from quorumshift.domain.cluster.state import LostQuorum
 from quorumshift.domain.deployment.approval import Pause
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.guard.model.actions import Action
+from quorumshift.guard.model.alerts import Kind
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.model.unlocking import Unlock
 
@@ -18,6 +19,8 @@ class Notify(Action):
 
     name = "message"
     once: str = field(default="", kw_only=True)
+    can_wait: bool = field(default=False, kw_only=True)
+    """It is only a warning, although its kind is critical."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +29,16 @@ class Publish(Notify):
 
     subject: str
     message: str
+
+
+@dataclass(frozen=True, slots=True)
+class Over(Notify):
+    """The all-clear of a trouble that was first reported at ``since``. ``advice``: what is still to
+    do about the nodes."""
+
+    kind: Kind
+    since: float
+    advice: str = ""
 
 
 @dataclass(frozen=True, slots=True)

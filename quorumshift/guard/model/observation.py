@@ -100,6 +100,16 @@ class Observation:
         return health_text(self.facts, self.tasks)
 
     @property
+    def tolerance(self) -> int | None:
+        """How many more nodes may fail; ``None``: that is not known. Nobody knows the quorum of
+        declared nodes, so they are taken to spare one, as the rules do."""
+        cluster = self.facts.observation
+        if not self.facts.known or cluster.unsupported:
+            return None
+        needed = max(1, cluster.desired - 1) if cluster.declared else quorum(len(cluster.voters))
+        return len(self.facts.health.healthy) - needed
+
+    @property
     def unlock(self) -> Unlock | None:
         """The one that is on."""
         return self.state.unlocked(self.at)
@@ -124,10 +134,15 @@ def health_text(facts: Facts, services: Sequence[ServiceTasks]) -> str:
     down = [f"{address} {why}" for address, why in sorted(facts.health.complaints.items())]
     if len(services) > 1:
         up = {node.task for node in healthy}
-        tasks = {node.task: f" ({node.address})" for node in cluster.nodes}
-        short = (service for service in services if not service.tasks & up)
-        down = [
-            f"{service.name}{tasks.get(min(service.tasks, default=''), '')} is down"
-            for service in short
-        ]
+        down = [_complaint(service, facts) for service in services if not service.tasks & up]
     return f"{text} {and_list(down)}." if down else text
+
+
+def _complaint(service: ServiceTasks, facts: Facts) -> str:
+    """Say what is seen of a service without a healthy node. It is down only if it has no task: a
+    node that we do not reach may serve behind a fault of our network."""
+    if not service.tasks:
+        return f"{service.name} is down"
+    node = next((node for node in facts.observation.nodes if node.task == min(service.tasks)), None)
+    address = f" ({node.address})" if node else ""
+    return f"{service.name}{address} is {'not healthy' if node and node.report else 'unreachable'}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any
 
 from quorumshift.config.settings import Settings
@@ -24,8 +25,10 @@ from quorumshift.domain.messages.notice import (
 from quorumshift.domain.messages.outcome import Messages, Outcome, caught
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.endings import Left, last_poll
+from quorumshift.guard.decisions.gaps import is_hold
 from quorumshift.guard.decisions.labels import labels_of, names_of
 from quorumshift.guard.decisions.verdict import NOTHING_TO_UNDO
+from quorumshift.guard.model.alerts import NO_QUORUM, NODES_FAIL, STILL_HELD, WAITS_FOR_NODES
 from quorumshift.guard.model.carried import last_cache
 from quorumshift.guard.model.memory import NodeByNodeObservation
 from quorumshift.guard.model.notifications import (
@@ -35,6 +38,7 @@ from quorumshift.guard.model.notifications import (
     NodesDue,
     NotGuarded,
     Notify,
+    Over,
     QuorumLost,
     UnlockChanged,
     Waits,
@@ -44,9 +48,8 @@ from quorumshift.guard.model.record import Record
 from quorumshift.guard.model.services import Services, copies_text, running_text
 from quorumshift.guard.model.unlocking import Unlock
 
-_NO_QUORUM = "the Raft cluster has lost its quorum"
 _SECTIONS = {
-    guard.ROLLED_BACK: ("rolling back", "rolled back", "stopping", "held"),
+    guard.ROLLED_BACK: ("rolling back", "rolled back", "stopping", "held", STILL_HELD),
     guard.WAITS: (
         "waits",
         "waits for a snapshot",
@@ -56,7 +59,7 @@ _SECTIONS = {
         "paused",
         "takes long",
     ),
-    guard.QUORUM_LOST: ("waits for nodes that are down", "nodes are down", _NO_QUORUM),
+    guard.QUORUM_LOST: (WAITS_FOR_NODES, NODES_FAIL, NO_QUORUM),
     guard.HOTFIX: ("nodes are unlocked",),
     guard.BROKEN: ("failed",),
 }
@@ -112,9 +115,21 @@ class GuardMessages(Messages):
     def down(self, text: str, *, leaderless: bool) -> Notification:
         """Report an outage of static nodes."""
         if not leaderless:
-            return self._compose("nodes are down", DeployState(), text, (STATUS,))
+            return self._compose(NODES_FAIL, DeployState(), text, (STATUS,))
         messages = replace(self, service=without_quorum(self.service))
-        return messages._compose(_NO_QUORUM, DeployState(), text, (STATUS,))
+        return messages._compose(NO_QUORUM, DeployState(), text, (STATUS,))
+
+    def over(self, action: Over) -> Notification:
+        """Report that a trouble has ended."""
+        title = action.kind.all_clear
+        since = datetime.fromtimestamp(action.since, UTC)
+        text = f"What was reported at {since:%Y-%m-%d %H:%M} UTC is over: {title}."
+        text += f" Next: {action.advice}." if action.advice else ""
+        return self._compose(title, DeployState(), text, (STATUS,))
+
+    def still_held(self, text: str) -> Notification:
+        """Remind of a hold."""
+        return self._compose(STILL_HELD, DeployState(), text, (STATUS,))
 
     def held(self, state: DeployState, now: str, ways: str) -> Outcome:
         """Report a deployment that is left unfinished. ``now``: the state of the services.
@@ -207,6 +222,10 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
             return messages.down(text, leaderless=leaderless)
         case QuorumLost(lost):
             return notice.quorum_lost(sender_of(settings), lost)
+        case Over():
+            return messages.over(action)
+        case NotGuarded((gap,)) if is_hold(gap):
+            return messages.still_held(f"{gap.cause}. Next: {gap.fix}.")
         case NotGuarded(gaps):
             return notice.not_guarded(sender, (gap.sentence for gap in gaps))
         case HealthChanged(text, advice, is_well):

@@ -46,7 +46,7 @@ def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
     hang(cluster, "node-1", "node-2", "node-3")
     cluster.somebody_deploys()
     cluster.wait(120)
-    command = advised(cluster.message("waits for nodes that are down"))
+    command = advised(cluster.message("waits for nodes that are unreachable or not ready"))
     assert command == advised(cluster.json(0, "status")["next"]) == "unlock node-1 node-2 node-3"
     command = command.removesuffix(" node-3")
     cluster.wait(1000)  # longer than a node may take

@@ -7,6 +7,7 @@
 ``idle``         what a reconciler keeps up and starts
 ``unfollowed``   deployments without an execution: new, held or orphaned ones
 ``reports``      the messages about the cluster
+``all_clear``    the messages which say that a trouble is over
 ``repair``       when the repair loop and the watch go on, and when they end
 ===============  =============================================================
 """

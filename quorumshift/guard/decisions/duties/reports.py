@@ -16,8 +16,9 @@ from quorumshift.domain.messages.failure import LOOK_OUTSIDE
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, Gap, first_expiry
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.advice import next_step, on_hold, outage_of
+from quorumshift.guard.decisions.advice import next_step, outage_of, what_to_do
 from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
+from quorumshift.guard.decisions.outage import lacks_quorum
 from quorumshift.guard.model.actions import Action, Append, Rewrite
 from quorumshift.guard.model.journals import Journal, Reported
 from quorumshift.guard.model.knowledge import Knowledge
@@ -73,8 +74,7 @@ def outage_messages(known: Knowledge) -> list[Action]:
     cause = " ".join(sorted((*outage.mute, *outage.gone)))
     if not reminders.due(told, [cause], known.now):
         return []
-    held = on_hold(observation)
-    advice = next_step(observation, known.limits) or (held.ways_out() if held else "")
+    advice = what_to_do(observation, known.limits)
     return [
         NodesDown(f"{outage.text(observation.services)} Next: {advice}.", outage.leaderless),
         Rewrite(Journal.OUTAGES, reminders.after_telling(told, [cause], known.now), may_fail=True),
@@ -152,7 +152,7 @@ def _messages_about_quorum(
 
 def _gap_messages(known: Knowledge, gaps: Mapping[str, Gap]) -> list[Action]:
     """Return what forgets the gaps that are over, and reports those that are due."""
-    told = reminders.lasting(known.reported_gaps, gaps, known.now)
+    told = reminders.lasting(known.reported_gaps, gaps)
     actions: list[Action] = [] if told == known.reported_gaps else [Rewrite(Journal.GAPS, told)]
     if due := reminders.due(told, gaps, known.now):
         actions.append(NotGuarded(tuple(gaps[code] for code in due)))
@@ -186,5 +186,13 @@ def report_health(known: Knowledge) -> Plan | None:
         return Plan(known, changed)
     text = " ".join((observation.health, *alarms(cluster)))
     reported = Reported(healthy, count, observation.at, last.times + 1 if count == last.told else 1)
-    message = HealthChanged(text, next_step(observation, known.limits), is_well)
+    can_wait = (observation.tolerance or 0) > 0 and not alarms(cluster)
+    message = HealthChanged(text, what_to_do(observation, known.limits), is_well, can_wait=can_wait)
     return Plan(known, [message, Append(Journal.HEALTH, reported)])
+
+
+def measure_tolerance(known: Knowledge) -> Plan:
+    """Note how many more nodes may fail. It is -1 without a quorum."""
+    observation = known.observation
+    tolerance = -1 if lacks_quorum(observation.facts.observation) else observation.tolerance
+    return Plan(known.with_notes(replace(known.notes, tolerance=tolerance)))

@@ -13,6 +13,7 @@ from quorumshift.guard.decisions.outage import OUTAGE_SECONDS
 from quorumshift.guard.decisions.rules import place_of
 from quorumshift.guard.decisions.verdict import FROZEN, awaits_spare, is_late, is_loading
 from quorumshift.guard.model.actions import AddEvidence
+from quorumshift.guard.model.alerts import WAITS_FOR_NODES
 from quorumshift.guard.model.knowledge import Knowledge
 from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.notifications import Waits
@@ -132,7 +133,7 @@ def warn_of_outage(known: Knowledge) -> Plan | None:
     text = f"{down} The rules release no node now. Next: {advice}."
     if known.limits.managed:
         text += f" {_LAST_RESORT}"
-    return _notify_once(known, key, "waits for nodes that are down", text)
+    return _notify_once(known, key, WAITS_FOR_NODES, text)
 
 
 def warn_of_delay(known: Knowledge) -> Plan | None:

@@ -1,0 +1,134 @@
+"""How urgent each message is, and when a trouble is over."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.guard.decisions.duties import all_clear, reports
+from quorumshift.guard.model import alerts
+from quorumshift.guard.model.actions import Rewrite
+from quorumshift.guard.model.alerts import KINDS, Severity, Trouble, after_report, classify
+from quorumshift.guard.model.journals import Journal, Reported
+from quorumshift.guard.model.notifications import Over
+from quorumshift.guard.model.state import Watch
+from tests.guard.knowledge import (
+    HEALTHY,
+    HELD,
+    MISSING,
+    NO_QUORUM,
+    ONE_NEW,
+    OUTAGE,
+    changed,
+    observed,
+    reconciling,
+    rows,
+    with_state,
+)
+from tests.guard.observations import DOWN, says
+
+ONE_DOWN = observed(n1=DOWN)
+BLIND = observed(**NO_QUORUM | {"n0": DOWN})
+FIVE = " | ".join(["good0"] * 5)
+
+
+@rows(
+    "event, severity, subject",
+    {
+        "a fix, service by service": ("superseded", "info", "superseded (DeploymentReplaced)"),
+        "its next execution": ("started", "info", "started"),
+        "a rollback": ("rolling-back", "warning", "rolling back: s1 failed (TaskFailed)"),
+        "a wait": ("waits", "warning", "waits for a snapshot"),
+        "the longer title": ("outage", "critical", alerts.WAITS_FOR_NODES),
+        "of another release": ("other", "warning", "handover resumed"),
+    },
+)
+def test_a_subject_has_its_event_and_severity(event, severity, subject):
+    kind, is_over = classify(f"shop: {subject}")
+    assert (kind.event, kind.severity, is_over) == (event, severity, False)
+
+
+def test_whatever_pages_has_an_all_clear():
+    for kind in (kind for kind in KINDS if kind.severity is Severity.CRITICAL):
+        assert classify(f"shop: {kind.all_clear}") == (kind, True)
+
+
+def test_a_trouble_keeps_its_beginning_and_that_it_has_paged():
+    known = (Trouble("held", 1, False), Trouble("unhealthy", 2, True))
+    assert after_report(known, Trouble("unhealthy", 3, False)) == known[::-1]
+
+
+def _due(*nodes):
+    return {"maintenance": (SimpleNamespace(nodes=nodes), None)}
+
+
+@rows(
+    "event, observation, changes, is_over",
+    {
+        "a majority is back": ("outage", ONE_DOWN, {}, True),
+        "the outage lasts": ("outage", OUTAGE, {}, False),
+        "nobody answers": ("outage", BLIND, {"limits": {"managed": True}}, False),
+        "a service is gone": ("outage", MISSING, {}, False),
+        "it was reported meanwhile": ("outage", HEALTHY, {"invocation": {"began": 500}}, False),
+        "whole after the watch": ("failed-late", HEALTHY, {}, True),
+        "one still fails": ("failed-late", ONE_DOWN, {}, False),
+        "the watch remembers": (
+            "failed-late",
+            with_state(HEALTHY, watch=Watch("r-1", 2000, failure="s1 crashed")),
+            {},
+            False,
+        ),
+        "a hold is left": (
+            "not-guarded",
+            HEALTHY,
+            {"notes": {"gaps": (Gap("held-r-1", "", ""),)}},
+            True,
+        ),
+        "a gap is left": (
+            "not-guarded",
+            HEALTHY,
+            {"notes": {"gaps": (Gap("lock-failed", "", ""),)}},
+            False,
+        ),
+        "a gap is not confirmed": ("not-guarded", replace(HEALTHY, outsiders=("far",)), {}, False),
+        "the hold lasts": ("held", observed(ONE_NEW, HELD), {}, False),
+        "the hold has ended": ("held", HEALTHY, {}, True),
+        "a node is due": ("nodes-due", HEALTHY, _due("n1"), False),
+        "none is due": ("nodes-due", HEALTHY, _due(), True),
+    },
+)
+def test_a_trouble_is_over_only_when_that_is_seen(event, observation, changes, is_over):
+    known = reconciling(observation, troubles=(Trouble(event, 500, True),), **changes)
+    actions = all_clear.report_ends(known).actions
+    assert [action.kind.event for action in actions if isinstance(action, Over)] == [
+        event
+    ] * is_over
+
+
+def test_the_repair_loop_ends_the_outage_that_it_has_seen():
+    assert all_clear.report_end_of_outage(reconciling()) is None
+    known = reconciling(memory={"down_since": 400})
+    assert all_clear.report_end_of_outage(changed(known, observation=OUTAGE)) is None
+    plan = all_clear.report_end_of_outage(changed(known, troubles=(Trouble("outage", 500, True),)))
+    assert plan.actions == [Rewrite(Journal.OUTAGES, ()), Over(alerts.OUTAGE, 500)]
+
+
+@rows(
+    "observation, can_wait",
+    {
+        "one of three": (ONE_DOWN, False),
+        "one of five": (observed(FIVE, n1=DOWN), True),
+        "the server's alarm": (observed(FIVE, n1=says(alarms=("NOSPACE",))), False),
+    },
+)
+def test_a_sick_node_can_wait_while_another_may_fail(observation, can_wait):
+    last = Reported(tuple(sorted(node.task for node in observation.facts.health.healthy)))
+    plan = reports.report_health(reconciling(observation, reported_health=last))
+    assert plan.actions[0].can_wait is can_wait
+
+
+@rows(
+    "observation, tolerance",
+    {"whole": (HEALTHY, 1), "lost": (OUTAGE, -1), "unreachable": (BLIND, None)},
+)
+def test_the_tolerance_is_measured_if_it_is_known(observation, tolerance):
+    assert reports.measure_tolerance(reconciling(observation)).known.notes.tolerance == tolerance
