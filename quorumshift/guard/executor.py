@@ -11,6 +11,7 @@ from botocore.exceptions import ClientError
 from quorumshift.config.settings import Settings
 from quorumshift.domain.deployment.marks import build_mark
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
+from quorumshift.domain.recovery.bootstrap import BootstrapRecord
 from quorumshift.guard.aws.action_log import ActionLog
 from quorumshift.guard.aws.fleet import Fleet, is_full
 from quorumshift.guard.aws.images import Pinner
@@ -21,6 +22,7 @@ from quorumshift.guard.model.actions import (
     AddEvidence,
     Append,
     Bootstrap,
+    BootstrapChanged,
     CheckNode,
     ClaimTurn,
     CompareCopies,
@@ -111,6 +113,12 @@ class Executor:
             return Result(self.clock.now(), error=error)
         return Result(self.clock.now(), value)
 
+    def _log_bootstrap(self, record: BootstrapRecord) -> None:
+        """Log a change of the bootstrap's record. Most runs of a bootstrap only read it."""
+        nodes = " ".join(node.address for node in record.nodes)
+        change = BootstrapChanged(why=f"Its state is now: {record.state}.")
+        self.log.add(change, Result(self.clock.now(), nodes))
+
     def _do(self, action: Action) -> object:
         """Make the calls of an action, and return its value."""
         ports = self.ports
@@ -129,13 +137,10 @@ class Executor:
                 url = f"http://{address}:{self.settings.port}"
                 return replace(ports.own_checks, test_url=url).ask(deployment, passed)
             case Bootstrap(observed) if ports.bootstrapper:
-                return (
-                    ports.bootstrapper.report_loss(observed)
-                    if observed
-                    else ports.bootstrapper.ensure()
-                )
+                bootstrapper = replace(ports.bootstrapper, on_change=self._log_bootstrap)
+                return bootstrapper.report_loss(observed) if observed else bootstrapper.ensure()
             case ForgetBootstrap() if ports.bootstrapper:
-                ports.bootstrapper.forget()
+                replace(ports.bootstrapper, on_change=self._log_bootstrap).forget()
             case RegisterVersion(version):
                 return self.pinner.revision_for(version)
             case RegisterUnpinned(revision):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation
@@ -44,6 +45,8 @@ class Bootstrapper:
     notifier: Notifier
     sent: SentMessages
     clock: Clock
+    on_change: Callable[[BootstrapRecord], None] = lambda _: None
+    """Gets each record that this call has stored."""
 
     def ensure(self) -> str:
         """Bootstrap the cluster if that is still to do. Afterwards this costs one read.
@@ -64,6 +67,7 @@ class Bootstrapper:
         """Let the next tasks start a new, empty cluster. Only while no task is left."""
         if record := emptied(self.store.read(), self.clock.now()):
             self.store.write(record)
+            self.on_change(record)
 
     def report_loss(self, seen: ClusterObservation) -> str:
         """If all members are lost, notify the operator and return the reason; else empty."""
@@ -123,6 +127,8 @@ class Bootstrapper:
         stored = self.store.read()
         if stored is None or stored.version < record.version:
             raise Transient(f"version {record.version} of the bootstrap record was not stored")
+        if stored == record:
+            self.on_change(record)
         return stored
 
     def _run(self, record: BootstrapRecord | None) -> str:

@@ -4,15 +4,18 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions import baking
 from quorumshift.guard.decisions.verdict import new_nodes
 from quorumshift.guard.model.memory import Bake, Memory, Trouble
+from quorumshift.guard.model.observation import Limits
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import DOWN, UNLOCKED, observation, says
 from tests.guard.situations import record, version
 
+STATIC = Limits(managed=False, node_seconds=900, bake_seconds=300, roll_back_others=None)
+MANAGED = replace(STATIC, managed=True)
 MIXED, NEW = "good0 good0 new1 > new1", "s0/new1/2"
 PROVES = version("new1").key_of_images
 WHY = "n2 must vote for 300 s to prove its version."
@@ -175,7 +178,13 @@ LEFT = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
 )
 def test_a_suspect_that_hangs_is_noted_until_it_answers(text, known, keys, hung):
     memory, seen = Memory(0.0, hung=known), observation(text, **keys)
-    assert baking.remember_hangs(memory, seen, record("fix3")).hung == hung
+    assert baking.remember_hangs(memory, seen, record("fix3"), STATIC).hung == hung
+
+
+@pytest.mark.parametrize(("limits", "hung"), [(MANAGED, ()), (STATIC, ("s0/new1/1",))])
+def test_a_removed_member_is_silent_without_hanging(limits, hung):
+    seen = observation(LEFT, n1=DOWN | {"role": RaftRole.NON_MEMBER})
+    assert baking.remember_hangs(Memory(0.0), seen, record("fix3"), limits).hung == hung
 
 
 @pytest.mark.parametrize(

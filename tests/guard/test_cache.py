@@ -112,3 +112,11 @@ def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
     cache = Cache(record(paused="Kim"), Identity(), unsaved=True)
     assert cache.over(State(record())).record.paused == ""
     assert cache.over(None).record.paused == "Kim"
+
+
+@pytest.mark.parametrize(
+    ("stored", "is_old", "lacks"), [("", False, ""), ("full", False, "ours"), ("", True, "ours")]
+)
+def test_nor_a_snapshot_that_was_skipped(stored, is_old, lacks):
+    cache = Cache(record(lacks_snapshot="ours", snapshot_is_old=is_old), Identity(), unsaved=True)
+    assert cache.over(State(record(lacks_snapshot=stored))).record.lacks_snapshot == lacks

@@ -566,14 +566,6 @@ def test_nor_does_a_time_in_which_no_function_ran():
     assert found == [900.0, 960.0]
 
 
-def test_no_voter_is_given_up_for_one_missed_reply():
-    def released(**before):
-        last = {"cluster": observation(BEGUN, **before).facts.observation}
-        return decided(BEGUN, poll=last, n1=DOWN).move.step is not None
-
-    assert (released(), released(n1=DOWN)) == (False, True)
-
-
 def test_a_pause_holds_the_next_node_and_not_the_end():
     assert step(decided(ONE, three(paused="kim"))) is Rule.PAUSED
     assert decided(ALL, three(paused="kim")).poll.phase is Phase.DEPLOYED
@@ -692,11 +684,10 @@ def test_a_rollback_ends_a_task_from_before_that_does_not_join(changed, ends):
 def test_a_voter_is_not_given_up_for_one_missed_reply():
     def after(text, limits=STATIC, **keys):
         """In the poll before, every task answered."""
-        before = observation(text.replace(":failed", "")).facts.observation
-        return decided(text, None, limits, poll={"cluster": before}, **keys)
+        return decided(text, None, limits, memory={"silent_since": {}}, **keys)
 
     move = after(ONE, n1=DOWN).move
-    assert (move.reason, move.step, len(move.due)) == ("n1 has missed one reply.", None, 2)
+    assert (move.reason, move.step, len(move.due)) == ("n1 has just stopped answering.", None, 2)
     assert step(after(ONE)) == "release n1"
     assert step(after(SWAP, MANAGED, n3=OUTSIDE)) == "admit n3"
     dead = "good0 good0 good0:failed new1 > new1"
@@ -707,6 +698,13 @@ def test_a_voter_is_not_given_up_for_one_missed_reply():
         "tasks": unlock.mark_tasks(observation(ONE, desired=1).tasks),
     }
     assert step(after(ONE, seen=seen, n1=DOWN)) == "release n1"
+
+
+@pytest.mark.parametrize(("seconds", "released"), [(29.5, False), (30, True)])
+def test_its_silence_must_last(seconds, released):
+    memory = {"silent_since": {"s1/good0/0": 1000 - seconds}}
+    assert (step(decided(ONE, memory=memory, n1=DOWN)) == "release n1") is released
+    assert decided(ONE, memory=memory).poll.memory.silent_since == {}
 
 
 def test_a_deployment_goes_on_if_a_stacks_update_takes_one_of_its_services_from_the_guard():

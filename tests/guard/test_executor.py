@@ -1,5 +1,6 @@
-"""A reconciler that claims a burst of events never leaves it to nobody."""
+"""The executor's claim of a burst of events, and its log of a bootstrap."""
 
+import json
 from types import SimpleNamespace
 
 from quorumshift.domain.errors import Transient
@@ -8,7 +9,10 @@ from quorumshift.guard.aws.store import Store
 from quorumshift.guard.decisions.duties.idle import share_observation
 from quorumshift.guard.decisions.results import after_action
 from quorumshift.guard.executor import Executor
+from quorumshift.guard.model.actions import Bootstrap, ForgetBootstrap
+from quorumshift.usecases.bootstrap import Bootstrapper
 from tests.guard.knowledge import reconciling
+from tests.guard.observations import observation
 
 
 class OneItem:
@@ -73,3 +77,27 @@ class Overtaken(OneItem):
 
 def test_a_reconciler_yields_to_a_faster_one_that_has_promised_the_same_time():
     assert not gets_turn(Overtaken())
+
+
+def test_a_bootstrap_is_logged_when_it_changes_its_record(caplog):
+    records = [None]
+    clock = SimpleNamespace(now=lambda: 1000.0)
+    bootstrapper = Bootstrapper(
+        service=None,
+        observer=SimpleNamespace(observe=lambda _: observation("good0").facts.observation),
+        store=SimpleNamespace(read=lambda: records[-1], write=records.append),
+        tasks=SimpleNamespace(statuses=lambda _: {}, send=lambda *_: ()),
+        notifier=None,
+        sent=None,
+        clock=clock,
+    )
+    log = ActionLog(SimpleNamespace(has_table=False), OF_COMMANDS)
+    ports = SimpleNamespace(bootstrapper=bootstrapper)
+    executor = Executor(None, None, None, None, clock, ports, log)
+    with caplog.at_level("INFO", OF_COMMANDS.name):
+        for action in (Bootstrap(), Bootstrap(), ForgetBootstrap(), ForgetBootstrap()):
+            executor.execute(action)
+    assert [(line["action"], line["why"]) for line in map(json.loads, caplog.messages)] == [
+        ("bootstrap", "Its state is now: running."),
+        ("bootstrap", "Its state is now: waiting."),
+    ]

@@ -9,8 +9,8 @@ Whatever is done to a node comes from :func:`decision.decide`. It takes one obse
 2. ``verdict``: is the new version bad? ``waits``: is a delay its fault?
 3. ``gates``: which of the ``rules`` holds all nodes back, such as ``baking``?
 4. ``nodes``: which nodes are due, which rule holds each one, and what is the next step?
-5. ``copies``: do the members' copies of the data allow that step?
-6. ``drains``: must a declared request come first?
+5. ``choice``: is the observation confirmed, do the members' ``copies`` allow that step, and must a
+   request of ``drains`` come first?
 
 ``life`` also says what follows from every other event, such as a request or a stop. ``changes``
 joins the deployments of one tool run, ``repeats`` remembers a bad version, ``rollbacks`` sends the

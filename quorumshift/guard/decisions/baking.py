@@ -18,7 +18,7 @@ from quorumshift.domain.handover.locks import is_ours
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.nodes import may_lead_first
 from quorumshift.guard.model.memory import Bake, Memory, Trouble
-from quorumshift.guard.model.observation import Observation
+from quorumshift.guard.model.observation import Limits, Observation
 from quorumshift.guard.model.record import LAG_SECONDS, Record
 from quorumshift.guard.model.services import RanTask
 
@@ -82,11 +82,14 @@ def after_failure(
     return None
 
 
-def remember_hangs(memory: Memory, observation: Observation, record: Record) -> Memory:
+def remember_hangs(
+    memory: Memory, observation: Observation, record: Record, limits: Limits
+) -> Memory:
     """Add the suspect tasks that hang. Once replaced, they look like any that ECS has stopped."""
     nodes = observation.facts.observation.nodes
+    members = (node for node in nodes if not limits.is_removed(node))
     answering = {node.task for node in nodes if node.report}
-    locked = {node.task for node in nodes if answering and is_ours(node, observation.at)}
+    locked = {node.task for node in members if answering and is_ours(node, observation.at)}
     known = {
         *memory.hung,
         *(task.arn for _, task in _suspects(observation, record) if task.arn in locked),

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
+from quorumshift.domain.rules import Due
 from quorumshift.guard.model.record import Record, Status
 from quorumshift.guard.model.services import Services
 from quorumshift.guard.model.state import State
@@ -90,8 +91,9 @@ def joined(record: Record, last: Record, state: State, services: Services) -> Re
 def _shares_bake(record: Record, last: Record, state: State, services: Services) -> bool:
     """Whether the bake of the earlier part counts for this one. The bake counts unless a node has
     failed since, or this part edits something else too. What a restart is for does not show, so two
-    are the same only if one follows the other at once."""
-    if state.watch is None or state.has_failed_late:
+    are the same only if one follows the other at once. A retirement is announced days ahead, and
+    no tool waits for it, so each of its services bakes."""
+    if state.watch is None or state.has_failed_late or Due.RETIRING in record.due.values():
         return False
     if last.only_restarts and record.began - state.watch.began > _AT_ONCE_SECONDS:
         return False

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
+from quorumshift.domain.cluster.observation import Node, quorum
 from quorumshift.domain.deployment.approval import Pause
 from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
@@ -21,7 +21,7 @@ from quorumshift.domain.handover.locks import is_ours
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions import baking, copies, drains, labels, life, verdict, waits
+from quorumshift.guard.decisions import baking, copies, labels, life, verdict, waits
 from quorumshift.guard.decisions.advice import (
     before_all,
     if_held,
@@ -29,9 +29,8 @@ from quorumshift.guard.decisions.advice import (
     outage_of,
     why_no_quorum,
 )
+from quorumshift.guard.decisions.choice import Chooser
 from quorumshift.guard.decisions.gates import Progress, approval_to_ask, closed_gates, stops_bake
-from quorumshift.guard.decisions.life_follow import rolling_back
-from quorumshift.guard.decisions.nodes import next_move
 from quorumshift.guard.decisions.outage import LASTING_SECONDS, rescue
 from quorumshift.guard.decisions.rules import RULES, row_of
 from quorumshift.guard.model.events import Completed, Observed
@@ -41,8 +40,6 @@ from quorumshift.guard.model.observation import Limits, Observation
 from quorumshift.guard.model.record import LAG_SECONDS, Record, Status
 from quorumshift.guard.model.services import ServiceTasks, unsettled
 
-_JOINS_SECONDS = 120.0
-"""A task that has run for a while answers sooner after its admission."""
 _SHOWS_SECONDS = 5.0
 """How long ECS usually needs to show a change."""
 _ENDS = {
@@ -69,11 +66,11 @@ class _Decider:
         self.now = observation.at
         self.gap = max(0.0, observation.at - last.at)
         self.state = observation.state
-        self.before = last.cluster
         self.situation = limits.situation(observation.services, observation.at)
         self.skips = observation.record.skips if observation.record and last.deployment.id else ()
         self.check: Node | None = None
         self.ask: Pause | None = None
+        memory = verdict.remember_cluster(last, observation)
         self.poll = replace(
             last,
             at=observation.at,
@@ -87,7 +84,7 @@ class _Decider:
             unseen="",
             labels=labels.labels_of(observation, last.labels) if last.deployment.id else {},
             meaning=WAIT,
-            memory=verdict.remember_cluster(last, observation),
+            memory=verdict.remember_silence(memory, observation),
         )
 
     def decide(self) -> Decision:
@@ -244,7 +241,7 @@ class _Decider:
         """Note which nodes load or hang, and whether the version is blameless for an outage."""
         observation = self.observation
         memory = verdict.remember_loading(self.poll.memory, observation)
-        memory = baking.remember_hangs(memory, observation, record)
+        memory = baking.remember_hangs(memory, observation, record, self.limits)
         outage = outage_of(observation, self.limits)
         memory = verdict.remember_outage(memory, observation, record, outage)
         self.poll = replace(self.poll, memory=memory)
@@ -369,78 +366,16 @@ class _Decider:
     # The nodes, and the end
 
     def _move(self, record: Record | None, gate: Gate | None) -> Move:
-        """Choose the next move, and report it in the poll. ``nodes`` proposes one, and each later
-        stage may put another in its place."""
-        service_tasks = self._marked_tasks(record) if record else self.observation.tasks
-        move = self._propose_move(record, service_tasks, gate)
-        move = self._wait_if_unconfirmed(move)
-        move = self._check_copies(move, service_tasks, gate)
-        move = self._with_requests(move, service_tasks)
+        """Choose the next move, and report it in the poll."""
+        chooser = Chooser(self.observation, self.poll, self.limits, self.skips, self.state.unlock)
+        service_tasks = chooser.marked_tasks(record) if record else self.observation.tasks
+        proving = self._nodes_to_bake(record) if record and not (gate and gate.exempt) else []
+        move = chooser.choose(record, service_tasks, gate, proving)
         if record and not move.step and (step := self._rescue_step(record, service_tasks, gate)):
             move = Move(step.reason, step, due=move.due, rescues=True)
-        if record and self._goes_back(record) and (step := self._stop_hung_step(move)):
+        if record and self._goes_back(record) and (step := chooser.stop_hung_step(move)):
             move = Move(step.reason, step, due=move.due)
         self._report_move(record, move, gate)
-        return move
-
-    def _marked_tasks(self, record: Record) -> tuple[ServiceTasks, ...]:
-        """Return each service's tasks, with what the deployment knows of them. A version with a
-        fault counts as bad before its rollback has begun."""
-        services = self.observation.services
-        if self.poll.memory.fault and not self.poll.is_rollback:
-            record = rolling_back(record, services)
-        service_tasks = record.mark_tasks(self.observation.tasks, services)
-        service_tasks = self._with_rescued_unlocked(service_tasks)
-        return self._with_failed_services_first(record, service_tasks)
-
-    def _propose_move(
-        self, record: Record | None, service_tasks: Sequence[ServiceTasks], gate: Gate | None
-    ) -> Move:
-        """Ask ``nodes`` for the next move."""
-        compared = self.poll.memory.copies
-        unlock = self.state.unlock
-        odd = compared.odd if compared else ()
-        proving = self._nodes_to_bake(record) if record and not (gate and gate.exempt) else []
-        return next_move(
-            self.observation.facts,
-            service_tasks,
-            gate,
-            managed=self.limits.managed,
-            odd=odd,
-            proving=[str(node.task) for node in proving],
-            skips=self.skips,
-            restores=bool(record and self._goes_back(record)),
-            overruled=bool(record and unlock and unlock.since >= record.began),
-        )
-
-    def _wait_if_unconfirmed(self, move: Move) -> Move:
-        """Return the move, or a wait if it may rest on a stale answer of ECS or one lost reply."""
-        if not move.shared and self._is_second_release(move):
-            why = "ECS does not show the last release yet."
-            return Move(why, due=move.due, rule=Rule.ONE_AT_A_TIME)
-        if move.step and self._rests_on_one_reply(move.step):
-            return Move(f"{move.step.address} has missed one reply.", due=move.due)
-        return move
-
-    def _check_copies(
-        self, move: Move, service_tasks: Sequence[ServiceTasks], gate: Gate | None
-    ) -> Move:
-        """Return the move, or what the members' copies of the data require instead."""
-        if not self.limits.compares:
-            return move
-        undo = bool(gate and RULES[gate.rule].undoes_swap)
-        compared = self.poll.memory.copies
-        checked = copies.checked(move, self.observation.facts, service_tasks, compared, undo=undo)
-        return move if self._is_skipped(checked) else checked
-
-    def _with_requests(self, move: Move, service_tasks: Sequence[ServiceTasks]) -> Move:
-        """Return the move, or the declared request that must come first."""
-        poll = self.poll
-        scales_in = drains.is_for_scale_in(move, poll.steps)
-        if (poll.deployment.id or scales_in) and not (poll.memory.fault or move.shared):
-            return drains.with_requests(
-                move, self.observation.facts, service_tasks, poll.steps, self.limits.requests
-            )
         return move
 
     def _report_move(self, record: Record | None, move: Move, gate: Gate | None) -> None:
@@ -463,29 +398,6 @@ class _Decider:
         if gate and (RULES[gate.rule].undoes_swap or move.whole):
             rule = gate.rule
         return rule
-
-    def _with_failed_services_first(
-        self, record: Record, service_tasks: tuple[ServiceTasks, ...]
-    ) -> tuple[ServiceTasks, ...]:
-        """Mark the services that must wait for those in which the version has failed. A version
-        gets no healthy node of another service until it serves where it has failed. From then on
-        its bake holds the others."""
-        healthy = {str(node.task) for node in self.observation.facts.health.healthy}
-        failed_services = [service for service in service_tasks if service.name in record.failed_in]
-        deployed_again = record.own_targets.keys() & self.poll.memory.targets.keys()
-        shown = (service for service in failed_services if service.name in deployed_again)
-        if (
-            not failed_services
-            or self.poll.is_rollback
-            or any(service.current & healthy for service in shown)
-        ):
-            return service_tasks
-        return tuple(
-            replace(service, may_retire=False)
-            if service.outdated & healthy and service not in failed_services
-            else service
-            for service in service_tasks
-        )
 
     def _rescue_step(
         self, record: Record, service_tasks: Sequence[ServiceTasks], gate: Gate | None
@@ -512,70 +424,6 @@ class _Decider:
                 return None
         new = verdict.new_nodes(observation, record, poll.memory)
         return rescue(observation.facts.observation, observation.services, service_tasks, new)
-
-    def _stop_hung_step(self, move: Move) -> Step | None:
-        """Return the step that stops an admitted task which does not join. A rollback may make a
-        task current again that was removed because it hangs. ECS then starts no other, and this one
-        never joins."""
-        last = self.poll.steps[-1] if self.poll.steps else None
-        if not (last and last.kind is StepKind.ADMIT and self.now - last.at >= _JOINS_SECONDS):
-            return None
-        node = self.observation.facts.observation.node(last.address)
-        if not node or node.report or node.role is RaftRole.VOTER:
-            return None
-        is_waiting = move.step is None or move.step.kind is StepKind.ADMIT
-        if not (is_waiting and node.task in (self.poll.memory.inherited or ())):
-            return None
-        return Step(StepKind.END, node.address, node.raft_id, node.task, "It does not join.")
-
-    def _with_rescued_unlocked(
-        self, service_tasks: Sequence[ServiceTasks]
-    ) -> tuple[ServiceTasks, ...]:
-        """Mark the tasks that a rescue has just released as unlocked. A broken node may still
-        answer as a voter. Locked again at once, it would never stop."""
-        recent = (step for step in self.poll.steps if self.now - step.at < LAG_SECONDS)
-        addresses = {step.address for step in recent if step.rescues}
-        nodes = self.observation.facts.observation.nodes if self.poll.memory.down_since else ()
-        tasks = {
-            node.task for node in nodes if node.address in addresses and not is_ours(node, self.now)
-        }
-        return tuple(
-            replace(service, unlocked=service.unlocked | (service.outdated & tasks))
-            if service.may_retire
-            else service
-            for service in service_tasks
-        )
-
-    def _is_skipped(self, move: Move) -> bool:
-        """Whether the operator lets it pass the result of a comparison. It is still made."""
-        return move.rule in self.skips and not move.compare
-
-    def _rests_on_one_reply(self, step: Step) -> bool:
-        """Whether it gives up a voter that answered a moment ago, so that only we may miss it."""
-        node = self.observation.facts.observation.node(step.address)
-        node_before = self.before.node(step.address) if self.before else None
-        gives_up = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and not self.observation.unlock
-        return bool(
-            gives_up
-            and node
-            and node.task
-            and not node.report
-            and node_before
-            and node_before.report
-        )
-
-    def _is_second_release(self, move: Move) -> bool:
-        """Whether a voter would be released while the one before still votes. A stale answer of
-        ECS may hide that release, or change the order of the nodes."""
-        requests = drains.REQUESTS if self.limits.requests else ()
-        steps = (step for step in reversed(self.poll.steps) if step.kind not in requests)
-        step = move.step
-        last = next(steps, None)
-        if not (step and last and step.kind is last.kind is StepKind.RELEASE):
-            return False
-        voters = {node.address for node in self.observation.facts.health.healthy}
-        both = {step.address, last.address}
-        return len(both & voters) == 2 and self.now - last.at < LAG_SECONDS
 
     def _wait_for_last_comparison(self) -> Move | None:
         """Return the wait for the comparison that ends a deployment. No step follows the last new

@@ -100,6 +100,16 @@ def remember_cluster(last: Poll, observation: Observation) -> Memory:
     return memory.with_fields(unsupported_since=since, short_since=short, sole_copies=copies)
 
 
+def remember_silence(memory: Memory, observation: Observation) -> Memory:
+    """Add since when each task has not answered. One that is silent from the first observation on
+    gets only the time in which the cluster must stabilise."""
+    before = memory.silent_since
+    nodes = observation.facts.observation.nodes
+    silent = (node.task for node in nodes if node.task and not node.report)
+    since = {task: 0.0 if before is None else before.get(task, observation.at) for task in silent}
+    return memory.with_fields(silent_since=since)
+
+
 def _remember_voters(
     memory: Memory, observation: Observation, healthy: set[str], unproven: set[str]
 ) -> Memory:
@@ -300,7 +310,9 @@ def find_fault(
     if poll.is_rollback:
         bad = first_fault(poll)  # it has no alarms and no checks, but tasks that do not start
     else:
-        final = record.is_final(observation.services)
+        # An irreversible version that has every node can only be finished, once it has baked.
+        is_baking = poll.memory.bake and not poll.memory.bake.done
+        final = record.is_final(observation.services) and not is_baking
         bad = None if final else next(_faults_of_version(poll, observation, record, limits), None)
     return (
         bad

@@ -107,6 +107,13 @@ class ForgetBootstrap(Action):
     """Let the next tasks start a new, empty cluster."""
 
 
+@dataclass(frozen=True, slots=True)
+class BootstrapChanged(Action):
+    """One of these two has changed the bootstrap's record. It is only logged."""
+
+    name = "bootstrap"
+
+
 # The services
 
 

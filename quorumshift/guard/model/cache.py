@@ -69,6 +69,8 @@ class Cache:
         if not lacks:
             return stored
         record = replace(self.record, paused=stored.record.paused, skips=stored.record.skips)
+        if not (stored.record.lacks_snapshot or record.snapshot_is_old):
+            record = replace(record, lacks_snapshot="")  # that is how its skip is stored
         return replace(stored, record=record)  # with what the operator has asked for meanwhile
 
 

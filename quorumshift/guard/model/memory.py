@@ -166,6 +166,8 @@ class Memory:
     """By task."""
     missed: tuple[str, ...] = ()
     """The new voters that were not healthy in the last observation."""
+    silent_since: Mapping[str, float] | None = None
+    """Task → since when it has not answered. ``None``: nothing was observed yet."""
     old_missed_at: float | None = None
     """When an old voter last missed a reply, if that was lately."""
     down_since: float | None = None

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.health import readiness_text
-from quorumshift.domain.cluster.observation import quorum
+from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
 from quorumshift.domain.deployment.progress import Alarm, HookResult
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.handover.steps import StepKind
@@ -42,6 +42,11 @@ class Limits:
     has_checks: bool = False
     services: int = 1
     """How many are configured."""
+
+    def is_removed(self, node: Node) -> bool:
+        """Whether a node is no member, and so need not answer. An unreachable static member only
+        looks like that."""
+        return self.managed and node.role is RaftRole.NON_MEMBER
 
     def situation(self, services: Services, now: float, image_gone: str = "") -> Situation:
         """Collect the services, the time and the settings that ``life.advance`` needs."""

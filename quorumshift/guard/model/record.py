@@ -142,8 +142,17 @@ class Record(KeepsUnknownKeys):
     @property
     def suspects(self) -> tuple[str, ...]:
         """Ids of the deployments whose tasks go first once they are outdated."""
-        own = () if self.restores else (target.id for target in self.targets.values())
+        own = () if self.restores else (target.id for target in self._new_targets)
         return tuple(dict.fromkeys((*self.unproven, *own)))
+
+    @property
+    def _new_targets(self) -> list[Target]:
+        """Its targets, without the good deployments that a rollback of ECS has brought back."""
+        return [
+            target
+            for name, target in self.targets.items()
+            if target.id != self.good(name).deployment
+        ]
 
     @property
     def own_targets(self) -> dict[str, Target]:
@@ -155,11 +164,7 @@ class Record(KeepsUnknownKeys):
     @property
     def since(self) -> float:
         """From when tasks have started for it."""
-        made = (
-            target.at
-            for name, target in self.targets.items()
-            if target.id != self.good(name).deployment
-        )
+        made = (target.at for target in self._new_targets)
         before = self.unproven_since if self.restores else None  # ECS has not waited for it
         return min((before or self.began, *made))
 
@@ -233,11 +238,14 @@ class Record(KeepsUnknownKeys):
         return not self._tag_may_have_moved(good)
 
     def _tag_may_have_moved(self, good: Version) -> bool:
-        """Whether the new version uses a tag of the good one, and has not shown the same digest."""
+        """Whether the new version uses a tag of the good one, and has not shown the same digest.
+        A pinned image shows nothing about its tag."""
         for image in good.images:
             images = (image for version in self.tried.values() for image in version.images)
             pulled = {
-                tried_image.digest for tried_image in images if tried_image.name == image.name
+                "" if tried_image.pinned else tried_image.digest
+                for tried_image in images
+                if tried_image.name == image.name
             }
             if pulled and pulled - {""} != {image.digest}:
                 return True

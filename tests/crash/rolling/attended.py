@@ -313,7 +313,10 @@ class AttendedWorld(_Day):
         if self._has_failed_after_rollback() and seconds <= late + EVERY_SECONDS + LONGER_SECONDS:
             return OLD_VERSION_FAILED
         is_spared = sum(map(bool, self.twin.service.flaws.values())) <= (self.size - 1) // 2
-        if is_spared and any(self.service.flaws.values()) and seconds <= late + LONGER_SECONDS:
+        # A secret that has turned bad behind the baking node keeps the others down while it lasts.
+        secrets = (one.seconds for one in self.schedule if one.kind == SECRET and one.at)
+        bound = late + LONGER_SECONDS + (sum(secrets) if self._why_lost() == TURNED_BAD else 0)
+        if is_spared and any(self.service.flaws.values()) and seconds <= bound:
             return TURNED_BAD
         is_guess = self.server and seconds <= 2 * REACTS_SECONDS * self._unlocks_in_vain()
         return GUESSED if is_guess else ""

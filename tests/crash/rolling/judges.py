@@ -247,10 +247,13 @@ class RollingWatcher(Watcher):
         self._locked_quorum = len(self._locked) >= self._lockable_quorum()
 
     def _lockable_quorum(self) -> int:
-        """In a pool, ECS has a slot for the task that is one more only after a release."""
+        """In a pool, ECS has a slot for the task that is one more only after a release. So a
+        pool of two cannot keep both locked."""
         world, voters = self.world, len(self.world.cluster.voters())
         slots = min(world.size, max(3, world.service.desired))
-        return quorum(min(voters, slots) if world.service.shape.pooled else voters)
+        if not world.service.shape.pooled:
+            return quorum(voters)
+        return min(quorum(min(voters, slots)), max(1, world.service.desired - 1))
 
     def stepped(self, step: str, before: int, stood: bool, died: int) -> None:
         """See there."""

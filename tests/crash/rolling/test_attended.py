@@ -78,11 +78,6 @@ BAD_DAYS = {
         5,
         "hang@188#3 bad:voter@0+180",
     ),
-    "a rollback takes back the task that hangs": (
-        "joining,outside",
-        3,
-        "late@720 hang@0#1 nospace@1110.7+295.8",
-    ),
     "the fix never answers, and all nodes have it": (
         "static,outside,tagged",
         3,
@@ -113,6 +108,11 @@ BAD_DAYS = {
         5,
         "cut@0#3 bad:alarm@0 chain@0+400",
     ),
+    "a secret turns bad while the first node of a retirement bakes": (
+        "static,outside",
+        3,
+        "idle@0 secret@120.9+1200#3 notice@0 pace@0+60",
+    ),
     "two voters are cut off": ("one-more,outside", 5, "cut@379#2 skip@25.5 outage:ecs@26.5+120"),
 }
 
@@ -124,17 +124,27 @@ def test_a_bad_day_ends_no_worse_than_without_a_guard(name):
     assert (ran.wrong, ran.forced) == ((), "")
 
 
+@pytest.mark.parametrize(
+    ("aborted", "function"), [("", "PollRollback"), ("stop:deploy@90", "PollDeployment")]
+)
+def test_each_function_may_stop_the_hung_task_that_a_rollback_takes_back(aborted, function):
+    world, ran = day("joining,outside", f"late@60 hang@0#1 stop:deployment@83 asleep@0 {aborted}")
+    assert [call.by for call in world.calls.made if call.operation == "stop_task"] == [function]
+    assert (ran.wrong, world.is_whole()) == ((), True)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("engine", "faults"),
     [
         ("static,declared,outside,older", "secret@0+1000#3 chain@0+5"),
         ("static,outside,tagged,anew", "update@45.7 regroup@0"),
-        ("joining,outside", "late@720 hang@0#1 nospace@1110.7+295.8 stop:deploy@1115"),
         ("static,outside", "outage:dynamodb@252+600 chain@0+20"),
         ("static,outside", "idle@0 retire@0+10800 secret@0+300#1 asleep@0"),
         ("pool-beside,declared,outside", "late@60 hang@0#3 bad:crashes@60"),
         ("static,outside", "outage:raft@267+1800"),
+        ("pool,declared,outside,wide", "cut@56.2#1 flaky@0#60313 silenced@399.1+120#1"),
+        ("static,outside,one-way", "cut@0#2 bad:voter@0+280"),
         ("static,outside", "late@60 restart@0 zone@0+300"),
         ("static,declared,outside", "idle@0 secret@0+1200#1 zone@0+300#2"),
         ("static,declared,outside,older", "late@720 cut@0#2 revert@740.9 restart@0 chain@0+400#1"),

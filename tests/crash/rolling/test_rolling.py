@@ -224,6 +224,16 @@ def test_checks_freezes_and_crashes_hold_between_nodes(engine, faults, size, exp
 
 
 BAD_DAYS = {
+    "a fix follows ECS's rollback, one service after the other": (
+        "each,outside,same",
+        3,
+        "update@258.5 closed@0+900 alarm@239+10#2",
+    ),
+    "a fix under the same tag follows a pinned rollback": (
+        "static,outside,tagged,anew",
+        3,
+        "bad:check@0 breaker@0 update@394.3 checks@0",
+    ),
     "dead voters pile up while the log does not answer": (
         "each-joining,outside,hold",
         5,

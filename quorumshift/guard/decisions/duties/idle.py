@@ -259,7 +259,8 @@ def replace_due_nodes(known: Knowledge) -> Plan | None:
 
 def _restart_hung_node(known: Knowledge, last: LastExecution) -> StartExecution | None:
     """Return the restart of the one node that hangs. No due node can go before it is back, and at
-    their deadline AWS would stop them together."""
+    their deadline AWS would stop them together. If only a reply was lost, the rules of that
+    deployment still take one node at a time."""
     observation = known.observation
     nodes = hung(observation, known.limits)
     if len(nodes) != 1:

@@ -1,0 +1,192 @@
+"""Chooses the next move with what the execution remembers.
+
+``nodes`` knows one observation, and proposes a move. Each later stage may put another in its place:
+a wait until the observation is confirmed, a comparison of the copies, or a declared request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+
+from quorumshift.domain.cluster.observation import Node, RaftRole
+from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.rules import Gate, Rule
+from quorumshift.guard.decisions import copies, drains
+from quorumshift.guard.decisions.life_follow import rolling_back
+from quorumshift.guard.decisions.nodes import next_move
+from quorumshift.guard.decisions.outage import LASTING_SECONDS
+from quorumshift.guard.decisions.rules import RULES
+from quorumshift.guard.model.memory import Poll
+from quorumshift.guard.model.moves import Move
+from quorumshift.guard.model.observation import Limits, Observation
+from quorumshift.guard.model.record import LAG_SECONDS, Record
+from quorumshift.guard.model.services import ServiceTasks
+from quorumshift.guard.model.unlocking import Unlock
+
+_JOINS_SECONDS = 120.0
+"""A task that has run for a while answers sooner after its admission."""
+
+
+@dataclass(frozen=True, slots=True)
+class Chooser:
+    """``skips``: the rules that hold no node. ``unlock``: the last one, also if it has ended."""
+
+    observation: Observation
+    poll: Poll
+    limits: Limits
+    skips: Collection[Rule]
+    unlock: Unlock | None
+
+    @property
+    def now(self) -> float:
+        """The time of the observation."""
+        return self.observation.at
+
+    def marked_tasks(self, record: Record) -> tuple[ServiceTasks, ...]:
+        """Return each service's tasks, with what the deployment knows of them. A version with a
+        fault counts as bad before its rollback has begun."""
+        services = self.observation.services
+        if self.poll.memory.fault and not self.poll.is_rollback:
+            record = rolling_back(record, services)
+        service_tasks = record.mark_tasks(self.observation.tasks, services)
+        service_tasks = self._with_rescued_unlocked(service_tasks)
+        return self._with_failed_services_first(record, service_tasks)
+
+    def _with_rescued_unlocked(
+        self, service_tasks: Sequence[ServiceTasks]
+    ) -> tuple[ServiceTasks, ...]:
+        """Mark the tasks that a rescue has just released as unlocked. A broken node may still
+        answer as a voter. Locked again at once, it would never stop."""
+        recent = (step for step in self.poll.steps if self.now - step.at < LAG_SECONDS)
+        addresses = {step.address for step in recent if step.rescues}
+        nodes = self.observation.facts.observation.nodes if self.poll.memory.down_since else ()
+        tasks = {
+            node.task for node in nodes if node.address in addresses and not is_ours(node, self.now)
+        }
+        return tuple(
+            replace(service, unlocked=service.unlocked | (service.outdated & tasks))
+            if service.may_retire
+            else service
+            for service in service_tasks
+        )
+
+    def _with_failed_services_first(
+        self, record: Record, service_tasks: tuple[ServiceTasks, ...]
+    ) -> tuple[ServiceTasks, ...]:
+        """Mark the services that must wait for those in which the version has failed. A version
+        gets no healthy node of another service until it serves where it has failed. From then on
+        its bake holds the others."""
+        healthy = {str(node.task) for node in self.observation.facts.health.healthy}
+        failed_services = [service for service in service_tasks if service.name in record.failed_in]
+        deployed_again = record.own_targets.keys() & self.poll.memory.targets.keys()
+        shown = (service for service in failed_services if service.name in deployed_again)
+        if (
+            not failed_services
+            or self.poll.is_rollback
+            or any(service.current & healthy for service in shown)
+        ):
+            return service_tasks
+        return tuple(
+            replace(service, may_retire=False)
+            if service.outdated & healthy and service not in failed_services
+            else service
+            for service in service_tasks
+        )
+
+    def choose(
+        self,
+        record: Record | None,
+        service_tasks: Sequence[ServiceTasks],
+        gate: Gate | None,
+        proving: Sequence[Node],
+    ) -> Move:
+        """Return the next move. ``proving``: the new nodes that must still bake."""
+        compared = self.poll.memory.copies
+        unlock = self.unlock
+        move = next_move(
+            self.observation.facts,
+            service_tasks,
+            gate,
+            managed=self.limits.managed,
+            odd=compared.odd if compared else (),
+            proving=[str(node.task) for node in proving],
+            skips=self.skips,
+            restores=bool(record and (self.poll.is_rollback or record.restores)),
+            overruled=bool(record and unlock and unlock.since >= record.began),
+        )
+        move = self._wait_if_unconfirmed(move)
+        move = self._check_copies(move, service_tasks, gate)
+        return self._with_requests(move, service_tasks)
+
+    def _wait_if_unconfirmed(self, move: Move) -> Move:
+        """Return the move, or a wait if it may rest on a stale answer of ECS or lost replies."""
+        if not move.shared and self._is_second_release(move):
+            why = "ECS does not show the last release yet."
+            return Move(why, due=move.due, rule=Rule.ONE_AT_A_TIME)
+        if move.step and self._rests_on_lost_replies(move.step):
+            return Move(f"{move.step.address} has just stopped answering.", due=move.due)
+        return move
+
+    def _is_second_release(self, move: Move) -> bool:
+        """Whether a voter would be released while the one before still votes. A stale answer of
+        ECS may hide that release, or change the order of the nodes."""
+        requests = drains.REQUESTS if self.limits.requests else ()
+        steps = (step for step in reversed(self.poll.steps) if step.kind not in requests)
+        step = move.step
+        last = next(steps, None)
+        if not (step and last and step.kind is last.kind is StepKind.RELEASE):
+            return False
+        voters = {node.address for node in self.observation.facts.health.healthy}
+        both = {step.address, last.address}
+        return len(both & voters) == 2 and self.now - last.at < LAG_SECONDS
+
+    def _rests_on_lost_replies(self, step: Step) -> bool:
+        """Whether it gives up a member that answered a moment ago, so that only we may miss it."""
+        node = self.observation.facts.observation.node(step.address)
+        gives_up = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and not self.observation.unlock
+        if not (gives_up and node) or self.limits.is_removed(node):
+            return False
+        since = (self.poll.memory.silent_since or {}).get(str(node.task))
+        return since is not None and self.now - since < LASTING_SECONDS
+
+    def _check_copies(
+        self, move: Move, service_tasks: Sequence[ServiceTasks], gate: Gate | None
+    ) -> Move:
+        """Return the move, or what the members' copies of the data require instead."""
+        if not self.limits.compares:
+            return move
+        undo = bool(gate and RULES[gate.rule].undoes_swap)
+        compared = self.poll.memory.copies
+        checked = copies.checked(move, self.observation.facts, service_tasks, compared, undo=undo)
+        return move if self._is_skipped(checked) else checked
+
+    def _is_skipped(self, move: Move) -> bool:
+        """Whether the operator lets it pass the result of a comparison. It is still made."""
+        return move.rule in self.skips and not move.compare
+
+    def _with_requests(self, move: Move, service_tasks: Sequence[ServiceTasks]) -> Move:
+        """Return the move, or the declared request that must come first."""
+        poll = self.poll
+        scales_in = drains.is_for_scale_in(move, poll.steps)
+        if (poll.deployment.id or scales_in) and not (poll.memory.fault or move.shared):
+            return drains.with_requests(
+                move, self.observation.facts, service_tasks, poll.steps, self.limits.requests
+            )
+        return move
+
+    def stop_hung_step(self, move: Move) -> Step | None:
+        """Return the step that stops an admitted task which does not join. A rollback may make a
+        task current again that was removed because it hangs. ECS then starts no other, and this one
+        never joins."""
+        last = self.poll.steps[-1] if self.poll.steps else None
+        if not (last and last.kind is StepKind.ADMIT and self.now - last.at >= _JOINS_SECONDS):
+            return None
+        node = self.observation.facts.observation.node(last.address)
+        if not node or node.report or node.role is RaftRole.VOTER:
+            return None
+        is_waiting = move.step is None or move.step.kind is StepKind.ADMIT
+        if not (is_waiting and node.task in (self.poll.memory.inherited or ())):
+            return None
+        return Step(StepKind.END, node.address, node.raft_id, node.task, "It does not join.")
