@@ -104,7 +104,9 @@ class Chooser:
     ) -> Move:
         """Return the next move. ``proving``: the new nodes that must still bake."""
         compared = self.poll.memory.copies
-        unlock = self.unlock
+        restores = bool(record and (self.poll.is_rollback or record.restores))
+        was_unlocked = bool(record and self.unlock and self.unlock.since >= record.began)
+        may_be_down = restores or self.poll.memory.down_since is not None
         move = next_move(
             self.observation.facts,
             service_tasks,
@@ -113,8 +115,8 @@ class Chooser:
             odd=compared.odd if compared else (),
             proving=[str(node.task) for node in proving],
             skips=self.skips,
-            restores=bool(record and (self.poll.is_rollback or record.restores)),
-            overruled=bool(record and unlock and unlock.since >= record.began),
+            restores=restores,
+            overruled=was_unlocked and may_be_down,
         )
         move = self._wait_if_unconfirmed(move)
         move = self._check_copies(move, service_tasks, gate)

@@ -31,7 +31,7 @@ from quorumshift.guard.decisions.advice import (
 )
 from quorumshift.guard.decisions.choice import Chooser
 from quorumshift.guard.decisions.gates import Progress, approval_to_ask, closed_gates, stops_bake
-from quorumshift.guard.decisions.outage import LASTING_SECONDS, rescue
+from quorumshift.guard.decisions.outage import LASTING_SECONDS, is_echo, rescue
 from quorumshift.guard.decisions.rules import RULES, row_of
 from quorumshift.guard.model.events import Completed, Observed
 from quorumshift.guard.model.memory import MOST_ITEMS, WAIT, Poll
@@ -229,7 +229,7 @@ class _Decider:
         if self.gap >= LAG_SECONDS:
             self.poll = self.poll.with_more_time(self.gap)
         self._remember_nodes(record)
-        self._remember_downtime()
+        self._remember_downtime(record)
         self._remember_wait_for_version(record)
         self._remember_inherited_tasks()
         self._remember_version(record)
@@ -238,17 +238,21 @@ class _Decider:
             self._remember(fault=fault, fault_at=self.now)
 
     def _remember_nodes(self, record: Record) -> None:
-        """Note which nodes load or hang, and whether the version is blameless for an outage."""
+        """Note which nodes load or hang."""
         observation = self.observation
         memory = verdict.remember_loading(self.poll.memory, observation)
         memory = baking.remember_hangs(memory, observation, record, self.limits)
-        outage = outage_of(observation, self.limits)
-        memory = verdict.remember_outage(memory, observation, record, outage)
         self.poll = replace(self.poll, memory=memory)
 
-    def _remember_downtime(self) -> None:
-        """Note since when the cluster is down. A lasting outage counts against no node's time."""
+    def _remember_downtime(self, record: Record) -> None:
+        """Note since when the cluster is down, and whether the version is blameless for that. A
+        lasting outage counts against no node's time."""
         since = self.poll.memory.down_since
+        if since is not None and is_echo(self.observation.facts.observation):
+            return  # the nodes said no before this one went, so their no is no echo
+        outage = outage_of(self.observation, self.limits)
+        memory = verdict.remember_outage(self.poll.memory, self.observation, record, outage)
+        self.poll = replace(self.poll, memory=memory)
         down = is_down(self.observation, self.limits)
         self._remember(down_since=(since or self.now) if down else None)
         if since is not None and not down and self.now - since >= LASTING_SECONDS:

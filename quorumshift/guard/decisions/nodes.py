@@ -66,7 +66,8 @@ def next_move(
     """Return what to do now. ``managed``: we change the members. ``odd``: the Raft ids whose copy a
     majority has outvoted. ``proving``: the tasks of a version before the end of its bake.
     ``skips``: the rules that hold no node. ``restores``: the new tasks have the version from
-    before. ``overruled``: the operator has taken nodes down, and not the rules. Never raises."""
+    before. ``overruled``: the operator has taken a node down, and the others may have been down
+    before it. Never raises."""
     cluster = Cluster(facts, services, gate, managed, odd, proving, skips, restores, overruled)
     return replace(cluster.move(), due=cluster.due_nodes())
 
@@ -423,7 +424,7 @@ class Cluster:
         """Return the declared node that a deployment has taken down, until it is ready. If there
         are several, nobody can tell, and each may have data. The last node of a way back is none:
         nothing would replace it, and the others' no would pass for an echo for ever."""
-        if self.restores and self.overruled:  # the others may have been down before it went
+        if self.overruled:
             return None
         judged = not self.restores and any(node.colour is Colour.GREEN for node in self.tasks)
         deploys = judged or not all(map(self._is_current, self.tasks))

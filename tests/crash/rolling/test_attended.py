@@ -143,6 +143,7 @@ def test_each_function_may_stop_the_hung_task_that_a_rollback_takes_back(aborted
         ("static,outside", "idle@0 retire@0+10800 secret@0+300#1 asleep@0"),
         ("pool-beside,declared,outside", "late@60 hang@0#3 bad:crashes@60"),
         ("static,outside", "outage:raft@267+1800"),
+        ("static,declared,outside", "cut@0#3 flaky@0#63033 chain@0+5 pace@0+60"),
         ("pool,declared,outside,wide", "cut@56.2#1 flaky@0#60313 silenced@399.1+120#1"),
         ("static,outside,one-way", "cut@0#2 bad:voter@0+280"),
         ("static,outside", "late@60 restart@0 zone@0+300"),
