@@ -49,9 +49,10 @@ class _Counted(RollingWorld):
         each."""
         self.units = Counter[str]()
         with self._wired():
-            self.begin(FIRST, {})
+            self.hub.after(60, lambda: self.begin(FIRST, {}))
             self.hub.after(EVERY_SECONDS, self._keep)
-            self.hub.run(lambda: self.first.status == "SUCCEEDED", DAY)
+            executions = self.machines.all.values()
+            self.hub.run(lambda: any(each.status == "SUCCEEDED" for each in executions), DAY)
             self.hub.run(lambda: False, WATCH_SECONDS + 60)
             deployment, entered = [*self.functions.invocations], self._entered()
             units, self.units = self.units, Counter()
@@ -91,10 +92,11 @@ def _dollars(counts: Counts) -> float:
     return sum(PRICES[what] * count for what, count in counts.items())
 
 
-def measure(command: str) -> Section:
-    """Three nodes, each a service of its own."""
-    kinds = Counter(one["Type"] for one in merged(synthesized(ROLLING, {}))["Resources"].values())
-    deployment, day = _Counted(engine="rolling:static,outside").count()
+def measure(command: str, *, observes: bool = False) -> Section:
+    """Three nodes, each a service of its own. ``observes``: the guard only does that."""
+    keys = {"deployment.observe_only": True} if observes else {}
+    kinds = Counter(one["Type"] for one in merged(synthesized(ROLLING, keys))["Resources"].values())
+    deployment, day = _Counted(engine="rolling:static,outside" + ",observes" * observes).count()
     pings = kinds["AWS::Lambda::Function"] * DAYS * 2 / 7
     month = Counter({what: count * DAYS for what, count in day.items()})
     month.update(dict.fromkeys(("invocations", "state transitions", "traces"), pings))

@@ -488,3 +488,16 @@ def specs_of(configuration: Configuration) -> dict[str, FunctionSpec]:
     if not configuration.reaches_nodes:
         specs = {name: replace(spec, reaches_nodes=False) for name, spec in specs.items()}
     return specs | ({SLACK: SLACK_SPEC} if configuration.notifications.slack_secret else {})
+
+
+def permitted(configuration: Configuration, actions: Iterable[str]) -> list[str]:
+    """Return those of a role's actions that it gets. A guard that only observes may only read ECS
+    and its scaling, and may pass no role."""
+
+    def changes_ecs(action: str) -> bool:
+        service, _, verb = action.partition(":")
+        reads = verb.startswith(("Describe", "Get", "List"))
+        return service in ("ecs", "application-autoscaling", "iam") and not reads
+
+    observes = configuration.deployment.observe_only
+    return [action for action in actions if not (observes and changes_ecs(action))]

@@ -28,6 +28,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         deployment = w.deployments.brief(asked.deployment)
         if needs_hooks(deployment, look.cluster) and not evidence().read(deployment.id):
             look = replace(look, unguarded=deployment.id)
-    if event.get(COMPARE):  # verify
+    # For `verify`. To compare ZooKeeper's copies takes transactions, which no observer may send.
+    if event.get(COMPARE) and not w.settings.observe_only:
         look = replace(look, copies=w.observer.compare(look.cluster))
     return dict(to_json(look))

@@ -3,6 +3,7 @@ releases every vote lock when the guard's stack is deleted."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import Any
 
@@ -27,13 +28,15 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             failure = _check(event, given)
         elif "Migrator" in given:
             failure = _migrate(event, given)
+        elif "Observes" in given:
+            failure = patience(context).call(lambda: _why_still_locked(event))
         elif event["RequestType"] == "Delete":
             released = patience(context).call(lambda: _release(event["StackId"]))
     except Exception as error:  # noqa: BLE001 # it becomes the reason in the stack's events
         said = one_line(str(error))[:500]
         failure = (
             f"The installation could not be checked: {said}. Try it again."
-            if given.keys() & {"Observer", "Migrator"}
+            if given.keys() & {"Observer", "Migrator", "Observes"}
             else f"The vote locks were not released: {said}. Delete the stack again. If you retain "
             "this resource instead, they expire after raft.lock_minutes."
         )
@@ -69,6 +72,23 @@ def _migrate(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
     seconds = int(given["Seconds"])
     why = one_line(why_not_migrated(lambdas, given["Migrator"], w.clock, seconds, first=first))
     return why and f"{why}. Then install again."
+
+
+def _why_still_locked(event: Mapping[str, Any]) -> str:
+    """Fail the change to observing while a lock is left, which would hold each deployment up for
+    days. ``install`` has released them, but Terraform and the CDK have not. The rollback of a
+    change to guarding must not fail."""
+    w = wiring()
+    if event["RequestType"] != "Update":
+        return ""
+    if not custom_resource.is_being_updated(w.client("cloudformation"), event["StackId"]):
+        return ""
+    if not any(w.protection.ending_within(name, math.inf) for name in w.settings.ecs_services):
+        return ""
+    return (
+        "Tasks are still locked, and a guard that only observes could not release them. While no "
+        "deployment is under way, run `quorumshift unlock --all`. Then update the stack again."
+    )
 
 
 def _release(stack: str) -> list[str]:

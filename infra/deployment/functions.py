@@ -45,6 +45,7 @@ from quorumshift.function_specs import (
     WRITE_EVIDENCE,
     EngineFunctions,
     FunctionSpec,
+    permitted,
     specs_of,
 )
 from quorumshift.names import (
@@ -220,7 +221,7 @@ class Functions(Construct):
         if in_vpc := any(spec.reaches_nodes for spec in users):
             actions += NETWORK_INTERFACES
             actions += READ_SECRET if self._configuration.secrets_of_functions else ()
-        statements = self._grants.statements([*actions, *TRACING])
+        statements = self._grants.statements([*permitted(self._configuration, actions), *TRACING])
         groups = {user.log_group(self._names) for user in users}
         streams = [arns.log_streams(group) for group in sorted(groups)]
         statements += [allow(f"logs:{verb}", *streams) for verb in _WRITE_LOGS]

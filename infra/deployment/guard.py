@@ -110,7 +110,7 @@ class GuardStack(Stack):
             trigger.node.add_dependency(*(one for one in needed if one != undelivered.node.scope))
         if configuration.adopt.vpc:
             self._check_installation(configuration, functions)
-        self._release_on_deletion(functions, service)
+        self._release_on_deletion(configuration, functions, service)
         Dashboard(self, names, arns, None)
         OperatingAlarms(
             self,
@@ -170,11 +170,14 @@ class GuardStack(Stack):
             },
         ).node.add_dependency(*before)
 
-    def _release_on_deletion(self, functions: Functions, service: ServiceResources) -> None:
+    def _release_on_deletion(
+        self, configuration: Configuration, functions: Functions, service: ServiceResources
+    ) -> None:
         """Create the resource whose deletion releases every vote lock.
 
         The roles of all other functions depend on it. So CloudFormation first deletes those, with
         the functions, state machines, rules and schedules, and nothing can lock a task again.
+        For the same reason it can fail a change to observing while they still have their rights.
         """
         function = functions.by_name[RELEASE_LOCKS]
         locks = CfnResource(
@@ -186,6 +189,7 @@ class GuardStack(Stack):
                 "ServiceTimeout": _RELEASE_SECONDS,
                 # Of a service that the stacks create this is an import, which keeps the service.
                 "Service": service.name,
+                **({"Observes": "true"} if configuration.deployment.observe_only else {}),
             },
         )
         for role in functions.node.children:

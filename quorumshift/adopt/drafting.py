@@ -245,6 +245,8 @@ def _balancer(seen: RunningService) -> Iterator[str]:
 def _deployment(seen: RunningService) -> Iterator[str]:
     if seen.rolls:
         yield _key("engine", "rolling")
+        if seen.observe_only:
+            yield f"{_key('observe_only', True)} # nothing is guarded; remove this line to guard"
         yield f"{_key('roll_back_others', True)} # a bad version, whoever deployed it"
         if (needed := seen.nodes * Deployment().node_minutes) > Deployment().deadline_minutes:
             yield _key("deadline_minutes", needed)

@@ -189,6 +189,8 @@ class RunningService:
     by_region: bool = False
     unseen: tuple[str, ...] = ()
     described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
+    observe_only: bool = field(default=False, kw_only=True)
+    """Whether ``--observe`` was given."""
     chosen: str = ""
     empty_disks: bool = False
     target_check: tuple[int, str] | None = None

@@ -325,6 +325,8 @@ class _Held(TypedDict, total=False):
     unlock: Unlock | None
     paused: str
     due: DuePlan | None
+    observeOnly: bool
+    observed: str
 
 
 class Status(_Held):
@@ -348,6 +350,8 @@ class Status(_Held):
     ``risk``: only with rolling deployments: what the file or the percentages risk, or empty.
     ``unlock``: only with rolling deployments: the nodes that the operator has released.
     ``paused``: only with rolling deployments: who has paused the deployment and why, or empty.
+    ``observeOnly``: only if the guard only observes, so that nothing is guarded.
+    ``observed``: only then: its report of the last deployment, or empty.
     ``due``: only with rolling deployments: the voters that AWS is going to stop.
     """
 

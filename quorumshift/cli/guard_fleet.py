@@ -91,6 +91,8 @@ def gap_of_table(deployments: RollingDeployments) -> Gap | None:
     except NoTable as error:
         return gap_of_error(error, deployments.settings)
     except Transient as error:
+        if deployments.settings.observe_only:
+            return gap_of_error(error, deployments.settings)
         return replace(
             gap_of_error(error, deployments.settings),
             cause=f"Each new deployment waits, because {error}",

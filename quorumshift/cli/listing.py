@@ -16,7 +16,7 @@ from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.errors import ObservationFailed, Transient
-from quorumshift.domain.overview import GuardRow
+from quorumshift.domain.overview import OBSERVING, GuardRow
 from quorumshift.domain.releases import StackRelease
 from quorumshift.guard.decisions.outage import lacks_quorum
 from quorumshift.guard.model.journals import Journal
@@ -44,6 +44,8 @@ class _Reader(Wiring):
         return super().context._replace(executions=lambda: self.executions)
 
     def phase(self) -> dict[str, Any]:
+        if self.settings.observe_only:
+            return {"phase": OBSERVING}
         deployments = cast("RollingDeployments", self.deployments)
         if deployments.unlock_now():
             return {"phase": "unlocked"}

@@ -49,6 +49,7 @@ CODES = (
 )
 _OF_THE_FILE = ("doctor", "install", "policy", "probe")
 """The commands that are about what would be installed."""
+_OBSERVER_VIEWS = "quorumshift.cli.observer_views"
 _NEED_NO_GUARD = (*_OF_THE_FILE, "uninstall")
 
 
@@ -228,7 +229,8 @@ class Service(Wiring):
     @functools.cached_property
     def views(self) -> Views:
         """What the commands show for this engine."""
-        return import_module(self.engine.views).VIEWS(self)
+        module = _OBSERVER_VIEWS if self.settings.observe_only else self.engine.views
+        return import_module(module).VIEWS(self)
 
     @functools.cached_property
     def account(self) -> Account:
@@ -285,6 +287,8 @@ class Service(Wiring):
         found = self.executions.find(text)
         if found is not None:
             return found
+        if text == "latest" and self.settings.observe_only:
+            raise NotThere("this guard only observes; `quorumshift status` shows what it has seen")
         if text == "latest":
             raise NotThere(
                 f"nothing was ever deployed through {self.names.deploy}; start with "
@@ -349,9 +353,13 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
     """Run ``act``, and turn its errors into a line on standard error and an exit code."""
     from quorumshift.adapters.aws.account import readable_errors
 
+    def act_unless_refused(service: Service) -> int:
+        why = service.settings.observe_only and service.views.why_refused(command)
+        return say(command, why, ExitCode.REFUSED) if why else act(service)
+
     heed()
     if options.debug:
-        return act(Service(options))
+        return act_unless_refused(Service(options))
     no_guard = ""
     try:
         service = Service(options)
@@ -359,7 +367,7 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
             # It goes on: `unlock` must release the locks that a deleted guard has left.
             tell(f"quorumshift {command}: {no_guard}")
         with readable_errors(service.names):
-            return act(service)
+            return act_unless_refused(service)
     except (InvalidConfiguration, InvalidRequest) as error:
         return say(command, error, ExitCode.USAGE)
     except QuorumshiftError as error:

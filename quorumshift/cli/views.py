@@ -103,6 +103,10 @@ class Views:
         found = _prospect(options, self.service)
         return as_json(found) if options.output == "json" else as_text(found, width()), found.safe
 
+    def why_refused(self, command: str) -> str:
+        """Why this command must not run at all; empty: it may."""
+        return ""
+
     def previous(self) -> str:
         """The revision (ARN) that ``rollback`` goes to. Raises ``InvalidRequest``."""
         return self.service.definitions.resolve(PREVIOUS)

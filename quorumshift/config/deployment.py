@@ -138,6 +138,9 @@ class Deployment:
     replace_due_nodes: bool = keyword(True)
     """Whether the voters that AWS is going to stop are replaced in time.
     Otherwise you only get a message."""
+    observe_only: bool | None = keyword(None)
+    """With ``rolling``: the guard only reports. It locks nothing, and has no right to change
+    ECS."""
     options: Any = field(default=None, kw_only=True)
     """The engine's own table, ``[deployment.<engine>]``, if it has one."""
 

@@ -95,6 +95,7 @@ class Settings:
     node_bake_seconds: int = _copied("deployment.node_bake_seconds", 300)
     roll_back_others: bool | None = _copied("deployment.roll_back_others", None)
     replace_due_nodes: bool = _copied("deployment.replace_due_nodes", default=True)
+    observe_only: bool | None = _copied("deployment.observe_only", None)
     watched_alarms: list[str] | None = _copied("layout.watched_alarms", None)  # noqa: RUF009 # a field
     poll_seconds: int = _copied("deployment.poll_seconds")
     deadline_minutes: int = _copied("deployment.deadline_minutes")

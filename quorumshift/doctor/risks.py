@@ -35,11 +35,18 @@ def is_risk(group: str, name: str) -> bool:
     return group in _RISKY_GROUPS or name in _RISKS.get(group, ())
 
 
-def failures(groups: Sequence[Group], skipped: Collection[str]) -> tuple[list[str], list[str]]:
-    """Return the names of the failed checks that the guard needs, and of the risks."""
+def failures(
+    groups: Sequence[Group], skipped: Collection[str], *, observes: bool = False
+) -> tuple[list[str], list[str]]:
+    """Return the names of the failed checks that the guard needs, and of the risks. One that
+    only ``observes`` works however ECS deploys."""
     failed = dict.fromkeys(one for one in _failed(groups) if one[1] not in skipped)
-    needed = [name for group, name in failed if not is_risk(group, name)]
-    return needed, [name for group, name in failed if is_risk(group, name)]
+    needed: list[str] = []
+    risks: list[str] = []
+    for group, name in failed:
+        works = is_risk(group, name) or (observes and group == "deployment")
+        (risks if works else needed).append(name)
+    return needed, risks
 
 
 def _failed(groups: Sequence[Group]) -> Iterator[tuple[str, str]]:

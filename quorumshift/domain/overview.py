@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+OBSERVING = "observing"
+
 
 @dataclass(frozen=True, slots=True)
 class GuardRow:
@@ -17,7 +19,7 @@ class GuardRow:
     ``healthy``: how many voters are healthy, or how many declared nodes are ready.
     ``nodes``: how many there should be.
     ``phase``: ``idle``, ``deploying``, ``rolling back``, ``held``, ``paused`` or ``unlocked``;
-    empty: unknown.
+    ``observing``: nothing is guarded; empty: unknown.
     ``trouble``: why something is not known.
     ``reported``: the event of each trouble that it has reported, and not yet as over.
     """

@@ -11,6 +11,7 @@ from botocore.exceptions import ClientError
 from quorumshift.config.settings import Settings
 from quorumshift.domain.deployment.marks import build_mark
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
+from quorumshift.domain.observing import REFUSAL
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord
 from quorumshift.guard.aws import alerts
 from quorumshift.guard.aws.action_log import ActionLog
@@ -124,6 +125,9 @@ class Executor:
         """Make the calls of an action, and return its value."""
         ports = self.ports
         match action:
+            case TakeStep() | CompareCopies() | CheckNode() if self.settings.observe_only:
+                # IAM does not protect the nodes from an old execution that somebody redrives.
+                raise ChangeRefused(REFUSAL)
             case TakeStep(step, cluster, expires):
                 if self.clock.now() > expires:
                     raise Transient("the nodes took too long to answer")

@@ -47,7 +47,7 @@ class Loop:
                     replace(self._known, poll=poll, now=self._clock.now()), error
                 )
                 self._known = known or self._known
-                if known or isinstance(error, Transient):
+                if routine.takes_steps and (known or isinstance(error, Transient)):
                     self._run_without_table(tuple(StepKind))
                 if known is None:
                     raise

@@ -35,6 +35,7 @@ from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.record import Record
 from quorumshift.guard.model.services import Services, unsettled
+from quorumshift.guard.model.sightings import Sightings
 from quorumshift.guard.model.state import State
 from quorumshift.guard.ports import Ports
 
@@ -117,6 +118,10 @@ class Observer:
     def emptied_at(self, known: Knowledge) -> float | None:
         """Read when the cluster was last seen scaled to zero."""
         return self._store.named(Journal.EMPTIED).read()
+
+    def sightings(self, known: Knowledge) -> Sightings | None:
+        """Read what the guard has seen while it only observed."""
+        return self._store.named(Journal.SIGHTINGS).read()
 
     def older_stop(self, known: Knowledge) -> bool:
         """Read whether a command of an older release has stopped the execution's deployment."""

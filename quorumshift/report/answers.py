@@ -9,6 +9,7 @@ from typing import Any
 
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.data import from_json, table
+from quorumshift.domain.observing import NOT_GUARDED
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.report.reading import is_declared
@@ -60,6 +61,8 @@ def answer_rows(found: Status) -> list[tuple[str, str]]:
         quorum, tolerance = f"unknown: {why}", "unknown"
     unlock = from_json(Unlock, found["unlock"]).text if found.get("unlock") else ""
     rows = [("quorum", quorum), ("tolerance", tolerance), ("next", said["next"])]
+    if found.get("observeOnly"):
+        rows.insert(0, ("guard", NOT_GUARDED))
     if paused := found.get("paused"):
         rows.insert(0, ("paused", f"{paused} has paused the deployment."))
     return [("unlocked", unlock), *rows] if unlock else rows

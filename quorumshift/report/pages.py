@@ -62,6 +62,7 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
     """The page of ``quorumshift status``: three answers, the nodes, and then the details."""
     names = {row.address: row.stable_name for row in nodes if row.stable_name}
     due = from_json(DuePlan, found["due"]).text if found.get("due") else ""
+    hides_last = found["deployment"] or found["execution"] or found.get("observeOnly")
     rows = [
         ("service", "" if len({row.service for row in nodes} - {""}) > 1 else found["service"]),
         ("revision", _revision(found["serving"])),
@@ -70,13 +71,14 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
         ("traffic", _traffic(found["deployment"])),
         ("execution", _execution(found["execution"])),
         ("console", execution_page((found["execution"] or {}).get("executionArn", ""))),
-        ("last", "" if found["deployment"] or found["execution"] else _last(found["last"])),
+        ("last", "" if hides_last else _last(found["last"])),
         ("cluster", named(_cluster(found), names)),
         *(
             ("unguarded", named(from_json(Gap, gap).sentence, names))
             for gap in found.get("gaps", ())
         ),
         ("due", named(due, names)),
+        ("observed", found.get("observed")),
         ("risk", found.get("risk")),
         ("nodes", found["tasks"]),
         *(("locks", text) for text in lock_remarks(nodes)),
@@ -107,7 +109,7 @@ def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
         text = f"{deployment['undoes']} is being rolled back"
     elif progress.get("nodes"):
         text += f": {progress['replaced']} of {progress['nodes']} nodes are replaced"
-    if not execution:
+    if not (execution or found.get("observeOnly")):
         text += "; no execution follows it yet, and the locks keep ECS waiting"
     return [
         ("deployment", text),

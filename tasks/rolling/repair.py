@@ -25,10 +25,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         else Repairing(Poll.without_execution(now))
     )
     invocation = Invocation(now, last.poll, LONGEST_POLL, execution=name, polls=last.polls)
-    known = run(
-        routines.WATCH if is_watch(name) else routines.REPAIR,
-        invocation,
-        deployments(execution=name),
-    )
+    routine = routines.WATCH if is_watch(name) else routines.REPAIR
+    if wiring().settings.observe_only:
+        routine = routines.OBSERVE_CLOSELY
+    known = run(routine, invocation, deployments(execution=name))
     pause = known.notes.next_poll
     return dict(to_json(Repairing(known.poll, last.polls + 1, pause or 0, done=pause is None)))

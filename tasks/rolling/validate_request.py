@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.observing import REFUSAL
 from quorumshift.guard.decisions.requests import FOLLOW, is_automatic, translate
 from tasks.rolling.wiring import deployments
 from tasks.validate_request import handler as validate
@@ -15,6 +17,8 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """As ``tasks/validate_request.py``."""
     settings = wiring().settings
+    if settings.observe_only:
+        raise InvalidRequest(REFUSAL)
     restartable = settings.ecs_services if settings.pooled else settings.services
     automatic = is_automatic(DeployState.read(event))
     request = translate(event.get("input"), settings.ecs_services, restartable, automatic=automatic)

@@ -75,6 +75,8 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
         now, Poll.without_execution(now), is_scheduled=is_scheduled, maintains=maintains
     )
     routine, asker = (routines.SCHEDULE, "schedule") if is_scheduled else (routines.EVENT, "event")
+    if wiring().settings.observe_only:
+        routine = routines.OBSERVE_ON_SCHEDULE if is_scheduled else routines.OBSERVE
     notes = run(routine, invocation, deployments(asker)).notes
     if notes.tolerance is not None:
         print(

@@ -12,6 +12,7 @@ from quorumshift.guard.decisions.duties import steps
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.knowledge import Knowledge, Notes, Reading
 from quorumshift.guard.model.notifications import (
+    DeploymentSeen,
     FailedLate,
     HealthChanged,
     NodesDown,
@@ -72,6 +73,7 @@ def test_each_message_has_a_wording():
         HealthChanged("s1 is down.", "look", is_well=False),
         FailedLate(Watch("r-1", 2000), "s1 is down.", "look"),
         Over(alerts.OUTAGE, 900),
+        DeploymentSeen("It has ended.", lost_quorum=True),
         NodesDue("AWS retires s1."),
     ]
     unworded = {kind.__name__ for kind in Notify.__subclasses__()} - {"Publish"}

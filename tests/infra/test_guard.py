@@ -181,6 +181,18 @@ def test_with_static_membership_few_functions_change_something(action, holders):
     assert found == set(holders.split())
 
 
+@pytest.mark.slow
+def test_no_role_of_an_observer_may_change_ecs_even_if_a_guard_would_manage_the_members():
+    template = guard({"cluster.membership": "managed", "deployment.observe_only": True})
+    actions = {action for name in functions(template) for action in granted(template, name)}
+    assert {action for action in actions if action.startswith(("ecs:", "iam:", "application"))} == {
+        *("ecs:DescribeContainerInstances", "ecs:DescribeServices", "ecs:DescribeTaskDefinition"),
+        *("ecs:DescribeTasks", "ecs:GetTaskProtection", "ecs:ListServiceDeployments"),
+        *("ecs:ListTaskDefinitions", "ecs:ListTasks"),
+    }
+    assert HANDOVER.isdisjoint(functions(template))
+
+
 def test_the_grants_cover_all_services_and_the_evidence():
     template = guard()
     for name, function in functions(template).items():

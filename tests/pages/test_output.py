@@ -90,6 +90,9 @@ SITUATIONS = {
     ("docs/servers/any-server.md", "Guard your server", "raft"): declared_node,
     ("docs/install.md", "1. Describe the cluster", "init"): before_the_guard,
     ("docs/install.md", "3. Check the account", "doctor"): after_init,
+    ("docs/install.md", "Observe, then guard", "status"): after(
+        60, lambda at: at.world.update_all(at.world.register("v2")), 300, shape="static,observes"
+    ),
     ("docs/install.md", "4. Install the guard", "status"): guarded(),
     ("docs/deploy.md", "Preview and follow", "plan"): guarded(),
     ("docs/deploy.md", "Preview and follow", "watch"): guarded(deploying_for=1),

@@ -49,6 +49,7 @@ _BEYOND_THE_GATE = (
     "tests/engines/rolling/test_commands.py",
     # They simulate whole deployments, and list no seed that has found a bug.
     "tests/engines/rolling/test_gates.py",
+    "tests/engines/rolling/test_observing.py",
     "tests/engines/rolling/test_going_back.py",
     "tests/crash/rolling/test_copies.py",
     "tests/crash/rolling/test_declared.py",
@@ -119,6 +120,7 @@ UNIT = (
 )
 OTHERS = (
     Row("simulation", r"^tests/crash/", BACKGROUND),
+    Row("simulation", r"^tests/engines/rolling/test_observing", BACKGROUND, together),
     Row("simulation", r"^tests/engines/rolling/test_(bad_days|commands)", BACKGROUND, together),
     Row("models", r"^tests/domain/", BACKGROUND),
     Row("models", r"^tests/(config/|usecases/|workflows/|report/test_)", BACKGROUND, together),
@@ -142,6 +144,7 @@ OTHERS = (
     Row("rolling", r"^tests/selftest/test_playground", 0.65, by_test),
     Row("rolling", r"^tests/(rehearsal/test_rolling_commands|pages/test_tutorial)", 0.65),
     Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
+    Row("rolling", r"^tests/rehearsal/test_observing", 0.65),
     Row("rolling", r"^tests/terminal/", 0.65),
     Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.65, by_test),
     Row("rolling", r"^tests/rehearsal/test_(rolling|copies)\.py", 0.65, by_test),

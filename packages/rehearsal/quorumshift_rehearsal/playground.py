@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
+import select
 import shlex
 import sys
 import urllib.request
@@ -23,6 +25,8 @@ from quorumshift_rehearsal.waiting import wait_for
 CLUSTER, NODES, REPOSITORY = "main", ("node-1", "node-2", "node-3"), "etcd"
 SPEED = 20.0
 """An observation a second must not miss a task's whole life."""
+_START_SECONDS = 20.0
+"""Real ones, for a task of the team's own deployment. Our functions run in real time too."""
 _CRASHES = ("/bin/sh", "-c", "echo 'flag provided but not defined: -snapshot-cnt'; exit 2")
 _SHOWN = ("notification", "task", "error")
 
@@ -37,11 +41,29 @@ def play(tell: Callable[[str], None], put: Callable[[str], None]) -> None:
         tell("The nodes run the tag v1. The tag v2 is a good version, and the tag bad crashes.")
         tell("Paste this into another terminal:")
         put(shlex.join(["export", *(f"{name}={value}" for name, value in stage.variables.items())]))
+        tell("Enter deploys all three services at once, as your own tool might.")
         tell(f"Ctrl-C ends it. Until then its tasks and messages show here; logs: {folder}")
         stage.listen(lambda event: tell(_text(event)) if event.kind in _SHOWN else None)
         with contextlib.suppress(KeyboardInterrupt, Interrupted):
             while not stage.world.stopping.wait(0.1):  # a signal does not end a longer wait
-                pass
+                if _has_pressed_enter():
+                    deploy_all_at_once(stage)
+
+
+def _has_pressed_enter() -> bool:
+    """A job in the background must not read its terminal, or it would be stopped."""
+    with contextlib.suppress(OSError):
+        if not os.isatty(0) or os.tcgetpgrp(0) == os.getpgrp():
+            return bool(select.select([0], [], [], 0)[0]) and b"\n" in os.read(0, 4096)
+    return False
+
+
+def deploy_all_at_once(stage: Stage) -> None:
+    """Restart every service past quorumshift. From now on a task takes real time to start."""
+    stage.ecs.least_start_seconds = _START_SECONDS
+    ecs = stage.world.client("ecs")
+    for name in NODES:
+        ecs.update_service(cluster=CLUSTER, service=name, forceNewDeployment=True)
 
 
 def start_cluster(stage: Stage) -> None:

@@ -23,6 +23,11 @@ def is_being_created(cloudformation: Any, stack: str) -> bool:
     return _status(cloudformation, stack) == "CREATE_IN_PROGRESS"
 
 
+def is_being_updated(cloudformation: Any, stack: str) -> bool:
+    """Whether an update goes forward. Its rollback sends ``Update`` too."""
+    return _status(cloudformation, stack) == "UPDATE_IN_PROGRESS"
+
+
 def _status(cloudformation: Any, stack: str) -> str:
     (found,) = cloudformation.describe_stacks(StackName=stack)["Stacks"]
     return str(found["StackStatus"])

@@ -57,6 +57,11 @@ def add_to(verb: Any) -> None:
         choices=tuple(registry.ENGINES),
         help="with --server: what deploys it; rolling needs no load balancer",
     )
+    verb.add_argument(
+        "--observe",
+        action="store_true",
+        help="with --from-service: the guard only reports, and has no right to change the cluster",
+    )
     verb.add_argument("--region", metavar="NAME", help="AWS region (default: as for AWS's tools)")
     verb.add_argument("--profile", metavar="NAME", help="AWS profile (default: as for AWS's tools)")
     add_debug(verb)
@@ -78,6 +83,8 @@ def _run(options: argparse.Namespace) -> int:
         raise InvalidRequest("--server describes a new service; leave --from-service out")
     if options.engine and not options.server:
         raise InvalidRequest("--engine needs --server; otherwise set deployment.engine in the file")
+    if options.observe and not options.from_service:
+        raise InvalidRequest("--observe needs --from-service: it is for a cluster that runs")
     starter.refuse_existing(target, "name another file with --config")
     name, left = short_name(options.name or Path.cwd().name), ()
     which = "" if target == default_configuration() else f" --config {target}"
@@ -146,6 +153,8 @@ def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...]]:
     account = Account(names, options.region or region, options.profile)
     with readable_errors(names):
         seen = read_running_service(account.client, cluster, services)
-    seen = replace(seen, chosen=options.server or "")
+    seen = replace(seen, chosen=options.server or "", observe_only=options.observe)
     refuse_unsupported(seen)
+    if options.observe and not seen.rolls:
+        raise InvalidRequest(f"--observe is for rolling deployments, and {services[0]} has none")
     return draft_of(seen), to_do(seen)

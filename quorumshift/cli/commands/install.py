@@ -109,7 +109,12 @@ class _Installer:
             client, self.bucket, SystemClock(), tell, environment.cloudformation_role
         )
         self.guard = service.names.stack
-        self.keys = changed_keys(configuration_of(service.installed), service.configuration)
+        installed = configuration_of(service.installed)
+        self.keys = changed_keys(installed, service.configuration)
+        observed = bool(installed and installed.deployment.observe_only)
+        self.observes = bool(service.settings.observe_only)
+        self.starts_guarding = observed and not self.observes
+        self.stops_guarding = self.observes and service.installed is not None and not observed
 
     def find(self, name: str) -> Existing | None:
         """Describe one of our stacks. Raises ``InvalidRequest`` if it is somebody else's."""
@@ -173,6 +178,7 @@ class _Installer:
 
 def _install(job: _Installer) -> int:
     from quorumshift.cli.commands.build import warn_of_open_points
+    from quorumshift.cli.commands.switching import why_must_guard
     from quorumshift.install.assembly import stacks_of
     from quorumshift.install.changes import StackEnding
 
@@ -180,7 +186,8 @@ def _install(job: _Installer) -> int:
     own = job.own_guard(guard)
     warn_of_open_points(options.config)
     why = _in_the_way(job.service, own, has_stack=bool(guard))
-    why = why or _failed_checks(job.service, updates=bool(own))
+    why = why or (why_must_guard(job.service) if job.stops_guarding else "")
+    why = why or _failed_checks(job.service, updates=bool(own) and not job.starts_guarding)
     if why := why or ("" if own else _lacking_permissions(job.service)):
         return job.end(StackEnding.REFUSED, (), f"Nothing was installed. {why}")
     with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
@@ -194,7 +201,7 @@ def _install(job: _Installer) -> int:
     ending, changes, why = _apply(job, stacks, guard if own else None)
     if ending not in (StackEnding.DONE, StackEnding.UNCHANGED):
         return job.end(ending, changes, why or "Nothing was changed.")
-    return _show_locks(job, ending, changes)
+    return (_show_observer if job.observes else _show_locks)(job, ending, changes)
 
 
 def _in_the_way(service: Service, own: InstalledGuard | None, *, has_stack: bool) -> str:
@@ -219,13 +226,14 @@ def _failed_checks(service: Service, *, updates: bool) -> str:
     groups, skipped = diagnosis(service), service.options.skip_check or ()
     checks = {name_of(one): one for group in groups for one in group.checks}
     tell(troubles(groups))
-    needed, risks = failures(groups, skipped)
+    needed, risks = failures(groups, skipped, observes=bool(service.settings.observe_only))
     if needed and not updates:
         skipping = " ".join(f"--skip-check {shlex.quote(one)}" for one in needed)
         return f"The guard needs {and_list(needed)}: mend that. If doctor is wrong, add {skipping}"
     if risks:
         named = and_list([*dict.fromkeys(risks)])
-        tell(f"risks of the cluster: {named}. Mend them afterwards, under the guard.")
+        then = "" if service.settings.observe_only else " Mend them afterwards, under the guard."
+        tell(f"risks of the cluster: {named}.{then}")
     messages, read = service.configuration.notifications, checks.get("subscriptions")
     if not (messages.email or messages.slack_secret or (read and read.state is CheckState.OK)):
         tell("nobody would get the guard's messages: set notifications.email or slack_secret")
@@ -284,6 +292,7 @@ def _apply(
     a failed update the packages of both versions."""
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.cli.commands.overrule import overruler
+    from quorumshift.cli.commands.switching import locks_released, why_must_guard
     from quorumshift.install import reach
     from quorumshift.install.changes import StackEnding
     from quorumshift.install.stacks import StackFailed
@@ -304,6 +313,13 @@ def _apply(
         earlier = [job.stacks.as_it_is(one) for one in updated if one]
         if not guard:  # an `uninstall` may have been interrupted
             overruler(job.service).forget()
+        elif job.starts_guarding and (unlock := overruler(job.service).deployments.unlock_now()):
+            overruler(job.service).relock(unlock)  # it is left from the change to observing
+        elif job.stops_guarding:
+            if refusal := why_must_guard(job.service):  # the question may have taken long
+                job.bucket.keep_only(before)
+                return StackEnding.REFUSED, changes, f"Nothing was installed. {refusal}"
+            opened.enter_context(locks_released(job.service))
         try:
             for one in prepared:
                 job.stacks.apply(one)
@@ -324,6 +340,18 @@ def _apply(
         return StackEnding.UNDONE, changes, f"The update was undone: {why}. {then}"
     job.bucket.keep_only([key for one in stacks for key in one.objects])
     return StackEnding.DONE, changes, ""
+
+
+def _show_observer(job: _Installer, ending: StackEnding, changes: Sequence[ResourceChange]) -> int:
+    """Have the guard note what runs now, so that it knows the next deployment as one."""
+    from quorumshift.adapters.aws.functions import call
+    from quorumshift.cli.commands.status import look_at_cluster
+    from quorumshift.domain.observing import NOT_GUARDED
+    from quorumshift.names import KEEP
+
+    call(job.service.client("lambda"), job.service.names, KEEP, "{}")
+    _, nodes, _ = look_at_cluster(job.service, None)
+    return job.end(ending, changes, f"Installed. {NOT_GUARDED}", nodes)
 
 
 def _show_locks(job: _Installer, ending: StackEnding, changes: Sequence[ResourceChange]) -> int:
@@ -377,7 +405,8 @@ def _uninstall(job: _Installer) -> int:
         return job.end(ending, changes, "Nothing was changed.")
     if why := why or job.service.views.why_needed():
         return job.end(StackEnding.REFUSED, (), why)
-    tell(overruler(job.service).unlock_for_removal(somebody()))
+    if not job.observes:
+        tell(overruler(job.service).unlock_for_removal(somebody()))
     tell("AWS may take 45 minutes to delete the network interfaces of functions in a VPC.")
     kept = job.stacks.delete(guard)
     job.bucket.keep_only(None)

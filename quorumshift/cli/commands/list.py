@@ -78,6 +78,8 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
+    from quorumshift.domain.observing import NOT_GUARDED
+    from quorumshift.domain.overview import OBSERVING
     from quorumshift.report.nodes import aligned
     from quorumshift.report.wrapping import folded, width
 
@@ -102,6 +104,8 @@ def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
         lines = [head]
         for line, row in zip(others, rows, strict=True):
             lines += [line, *folded("  in ", row.cluster)]
+    for row in rows:
+        lines += folded(f"{row.guard}: ", NOT_GUARDED) if row.phase == OBSERVING else ()
     lines += (line for one in rows if one.trouble for line in folded(f"{one.guard}: ", one.trouble))
     for row in (row for row in rows if row.reported):
         status = f"`quorumshift status --guard {row.guard} --region {region}`"

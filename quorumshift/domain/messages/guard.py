@@ -10,6 +10,7 @@ from typing import Any
 
 from quorumshift.domain.cluster.naming import named
 from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.observing import NOT_GUARDED
 
 WAITS, ROLLED_BACK, NODE_DOWN = "a-deployment-waits", "a-version-was-rolled-back", "a-node-is-down"
 QUORUM_LOST, HOTFIX = "the-quorum-is-lost", "a-hotfix-must-go-out-now"
@@ -36,6 +37,7 @@ class GuardSender:
     region: str
     serves: str = ""
     names: Mapping[str, str] = field(default_factory=dict)
+    only_observes: bool = False
 
     def __str__(self) -> str:
         return self.name
@@ -81,6 +83,8 @@ class GuardSender:
             advice = f"{advice} {typed} shows more." if advice else f"{typed}."
         sentences = re.split(r"(?<=\.) ", named(self.serves or _NOT_KNOWN, self.names))
         serves = " ".join(one for one in sentences if one not in happened) or sentences[0]
+        if self.only_observes:
+            serves = f"{serves} {NOT_GUARDED}"
         return [[happened, serves, f"Next: {advice}"], *([one] for one in others)]
 
 

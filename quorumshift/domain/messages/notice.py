@@ -70,6 +70,8 @@ def compose(
     facts, commands, links = _facts(state, without), [*commands], [f"Console: {link}"] * bool(link)
     parts = [[subject], facts, [text]]
     if isinstance(service, GuardSender):
+        if service.only_observes:
+            subject, section = f"{subject} [not guarded]", ""  # the runbook's commands would refuse
         whose = [f"{'guard:':<13}{service.name}", f"{'ECS cluster:':<13}{service.cluster}"]
         whose += [f"{'addresses:':<13}{found}"] if (found := service.addresses(text)) else []
         parts = [*service.opening(text, commands[0].line), whose + facts]

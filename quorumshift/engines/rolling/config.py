@@ -54,6 +54,10 @@ _UNUSED_IF_STATIC = {
     "the members are never changed": "raft.voters raft.max_learners",
     "the launcher and the bootstrap give each task a new id": "raft.launcher raft.bootstrap_port",
 }
+_UNUSED_IF_OBSERVING = {
+    "such a guard deploys nothing": "schedule.enabled github.register",
+    "such a guard starts no cluster, and admits no member": "raft.launcher raft.bootstrap_port",
+}
 
 
 def _check(configuration: Configuration, origin: Origin) -> None:
@@ -61,6 +65,11 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     _check_deployment(configuration, origin)
     _check_cluster(configuration, origin)
     adopt.check_without_balancer(configuration, origin)
+    if configuration.deployment.observe_only:
+        if not configuration.adopt.service:
+            why = "a service that the stacks create depends on its guard"
+            origin.refuse("deployment.observe_only", f"needs adopt.service: {why}")
+        _refuse_unused(configuration, origin, _UNUSED_IF_OBSERVING, "with deployment.observe_only")
 
 
 def _refuse_unused(
@@ -146,6 +155,7 @@ KEYS = OwnKeys(
         "cluster.may_scale_to_zero": "only it releases the locks of a cluster without tasks",
         "deployment.node_minutes": "only it replaces one node at a time",
         "deployment.node_bake_seconds": "only it replaces one node at a time",
+        "deployment.observe_only": "only it has a guard",
         "deployment.roll_back_others": "only it follows other people's deployments",
     },
     defaults=_DEFAULTS,

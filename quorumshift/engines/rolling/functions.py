@@ -157,7 +157,7 @@ def unused(configuration: Configuration) -> set[str]:
         names |= {*_BUILDS}
     if not configuration.raft.snapshot_days:
         names |= {SAVE_SNAPSHOT}
-    if configuration.membership != MANAGED:
+    if configuration.membership != MANAGED or configuration.deployment.observe_only:
         names |= {*tasks(HANDOVER), RECOVER} - {OBSERVE}
     return names
 

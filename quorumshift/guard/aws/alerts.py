@@ -51,6 +51,8 @@ def gap_of_error(error: Exception, settings: Settings) -> Gap:
     """Return the gap of a guard that fails with this error. CloudFormation does not notice that a
     table was deleted, so ``install`` would not bring it back."""
     gap = cannot_observe(str(error))
+    if settings.observe_only:  # it has no locks
+        gap = replace(gap, fix="run `quorumshift doctor`")
     if not isinstance(error, NoTable):
         return gap
     region = "".join(settings.deploy.split(":")[3:4])
@@ -60,7 +62,8 @@ def gap_of_error(error: Exception, settings: Settings) -> Gap:
         f"AttributeName=id,KeyType=HASH --billing-mode PAY_PER_REQUEST --region {region}`; "
         "the guard fills it from its log"
     )
-    return replace(gap, cause="The guard's table is gone, so each new deployment waits", fix=fix)
+    effect = "it reports nothing" if settings.observe_only else "each new deployment waits"
+    return replace(gap, cause=f"The guard's table is gone, so {effect}", fix=fix)
 
 
 def _has_only_warned(kind: Kind, store: Store) -> bool:

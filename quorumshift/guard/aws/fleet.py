@@ -56,6 +56,11 @@ def is_full(error: Exception | None) -> bool:
     return isinstance(error, DeploymentRefused) and TOO_MANY in str(error)
 
 
+def _time_of(task: Mapping[str, Any], key: str) -> float:
+    """Return one of a task's times in epoch seconds; 0: it has none."""
+    return float(task[key].timestamp()) if task.get(key) else 0.0
+
+
 def _task_sets(service: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Return a service's deployments in the shape of task sets."""
     return [
@@ -177,7 +182,9 @@ class Fleet:
             started=exited or not starting,
             healthy=status == "RUNNING" and task.get("healthStatus") != "UNHEALTHY",
             failure=self._readers[service].failure_of(task),
-            created=task["createdAt"].timestamp() if task.get("createdAt") else 0.0,
+            created=_time_of(task, "createdAt"),
+            pulled=_time_of(task, "pullStartedAt"),
+            exited=_time_of(task, "executionStoppedAt") or _time_of(task, "stoppedAt"),
         )
 
     def planned(self, revision: str) -> Version:

@@ -35,6 +35,7 @@ from quorumshift.guard.decisions import older
 from quorumshift.guard.model.alerts import Trouble
 from quorumshift.guard.model.journals import Identity, Journal, Reported, Told
 from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.sightings import Sightings
 from quorumshift.guard.model.state import Migration, State
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.ports.system import Clock, Table
@@ -58,6 +59,7 @@ _JOURNALS: dict[Journal, tuple[type, int, bool]] = {
     Journal.OUTAGES: (Told, _MOST_VALUES, False),
     Journal.GAPS: (Told, _MOST_VALUES, False),
     Journal.TROUBLES: (Trouble, _MOST_VALUES, False),
+    Journal.SIGHTINGS: (Sightings, 1, False),
     Journal.UNLOCKS: (Unlock, _MOST_VALUES, True),
 }
 """The type of a journal's values, how many it keeps, and whether the evidence log gets them too."""

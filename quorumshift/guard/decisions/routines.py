@@ -13,6 +13,7 @@ from quorumshift.guard.decisions.duties import (
     all_clear,
     deployment,
     idle,
+    observing,
     repair,
     reports,
     steps,
@@ -27,10 +28,11 @@ from quorumshift.guard.model.state import State
 @dataclass(frozen=True, slots=True)
 class Routine:
     """``after_error``: returns the knowledge with which the last duty goes on after AWS has failed;
-    ``None``: the error is raised."""
+    ``None``: the error is raised. ``takes_steps``: whether ``WITHOUT_TABLE`` follows then."""
 
     duties: tuple[Duty, ...]
     after_error: Callable[[Knowledge, Exception], Knowledge | None] = lambda known, error: None
+    takes_steps: bool = True
 
 
 _CARRY_OUT = (steps.take_step, steps.renew_locks, steps.compare_copies, steps.store_members)
@@ -117,6 +119,32 @@ SCHEDULE = Routine(
         idle.finish_replacement,
     )
 )
+
+OBSERVE = Routine(
+    (
+        observing.forget_identity,
+        idle.share_observation,
+        observing.start_observing,
+        observing.report_due_nodes,
+    ),
+    takes_steps=False,
+)
+"""What a guard that only observes does in place of ``EVENT``."""
+
+OBSERVE_ON_SCHEDULE = Routine(
+    (*OBSERVE.duties, observing.report_other_ends, reports.measure_tolerance), takes_steps=False
+)
+
+OBSERVE_CLOSELY = Routine(
+    (
+        observing.count_observation,
+        observing.report_condition,
+        observing.report_deployment,
+        observing.observe_again_or_return,
+    ),
+    takes_steps=False,
+)
+"""In place of ``REPAIR`` and ``WATCH``."""
 
 WITHOUT_TABLE = Routine((steps.take_shared_steps, steps.renew_locks))
 """Needs only ECS and the nodes. It also follows each round in which a service has not answered."""

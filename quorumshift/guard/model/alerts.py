@@ -55,6 +55,8 @@ class Logged:
 NO_QUORUM = "the Raft cluster has lost its quorum"
 NODES_FAIL = "nodes are unreachable or not ready"
 WAITS_FOR_NODES = "waits for nodes that are unreachable or not ready"
+OBSERVED = "observed a deployment"
+OBSERVED_OUTAGE = f"{OBSERVED} that lost the quorum"
 STILL_HELD = "still held"
 _OF_BOOTSTRAP = ("all members are lost", "the bootstrap nodes are lost", "the bootstrap is overdue")
 
@@ -102,6 +104,8 @@ KINDS = (
     Kind("failed", Severity.WARNING, ("failed",)),
     Kind("deployed-in-part", Severity.WARNING, ("deployed in part",)),
     Kind("cleaned-up", Severity.WARNING, ("cleaned up",)),
+    Kind("observed-outage", Severity.WARNING, (OBSERVED_OUTAGE,)),
+    Kind("observed", Severity.INFO, (OBSERVED,)),
     Kind("started", Severity.INFO, ("started",)),
     Kind("delayed", Severity.INFO, ("paused", "takes long")),
     Kind("superseded", Severity.INFO, ("superseded", "replaced")),

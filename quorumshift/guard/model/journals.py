@@ -23,6 +23,7 @@ class Journal(StrEnum):
     TURN = "turn"
     """When a reconciler is going to observe for all events until then, and its random number."""
     UNLOCKS = "unlocks"
+    SIGHTINGS = "sightings"
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,7 @@ from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.moves import Decision, Move
 from quorumshift.guard.model.observation import Limits, Observation
 from quorumshift.guard.model.services import Services, Target
+from quorumshift.guard.model.sightings import Sightings
 from quorumshift.guard.model.state import State
 
 T = TypeVar("T")
@@ -184,6 +185,7 @@ class Knowledge:
     troubles = Reading[tuple[Trouble, ...]]()
     done_after = Reading[str | None]()
     emptied_at = Reading[float | None]()
+    sightings = Reading[Sightings | None]()
     older_stop = Reading[bool]()
     older_acceptance = Reading[bool]()
 

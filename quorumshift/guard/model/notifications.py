@@ -100,6 +100,15 @@ class FailedLate(Notify):
 
 
 @dataclass(frozen=True, slots=True)
+class DeploymentSeen(Notify):
+    """What a guard that only observes has seen of a deployment."""
+
+    text: str
+    lost_quorum: bool
+    advice: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class NodesDue(Notify):
     """AWS is going to stop nodes, and they cannot be replaced now."""
 

@@ -57,6 +57,10 @@ class RanTask:
     """Why it has stopped, if nobody wanted that."""
     created: float = 0.0
     """In epoch seconds."""
+    pulled: float = 0.0
+    """When it began to pull its images. It did not run before; 0: not known."""
+    exited: float = 0.0
+    """When its essential container stopped; 0: it has not, or that is not known."""
 
 
 @dataclass(frozen=True)

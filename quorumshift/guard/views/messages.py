@@ -23,15 +23,24 @@ from quorumshift.domain.messages.notice import (
     revision_names,
 )
 from quorumshift.domain.messages.outcome import Messages, Outcome, caught
+from quorumshift.domain.observing import HOW_TO_GUARD
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.endings import Left, last_poll
 from quorumshift.guard.decisions.gaps import is_hold
 from quorumshift.guard.decisions.labels import labels_of, names_of
 from quorumshift.guard.decisions.verdict import NOTHING_TO_UNDO
-from quorumshift.guard.model.alerts import NO_QUORUM, NODES_FAIL, STILL_HELD, WAITS_FOR_NODES
+from quorumshift.guard.model.alerts import (
+    NO_QUORUM,
+    NODES_FAIL,
+    OBSERVED,
+    OBSERVED_OUTAGE,
+    STILL_HELD,
+    WAITS_FOR_NODES,
+)
 from quorumshift.guard.model.carried import last_cache
 from quorumshift.guard.model.memory import NodeByNodeObservation
 from quorumshift.guard.model.notifications import (
+    DeploymentSeen,
     FailedLate,
     HealthChanged,
     NodesDown,
@@ -70,6 +79,7 @@ def sender_of(settings: Settings, observation: Observation | None = None) -> Gua
     """Return the guard as the sender of a message about this observation."""
     region = "".join(settings.deploy.split(":")[3:4])
     sender = GuardSender(settings.dashboard or settings.service, settings.cluster, region)
+    sender = replace(sender, only_observes=bool(settings.observe_only))
     if observation is None:
         return sender
     sender = sender.seeing(to_json(observation.facts.verdict.evidence), observation.health)
@@ -234,6 +244,10 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
             return notice.failed_again(sender, watch.deployment, text, advice)
         case FailedLate(watch, text):
             return notice.failed_late(sender, watch.deployment, text, final=watch.irreversible)
+        case DeploymentSeen(text, lost_quorum, advice):
+            text = f"{text} Next: {advice or f'to guard the cluster, {HOW_TO_GUARD}'}."
+            title = OBSERVED_OUTAGE if lost_quorum else OBSERVED
+            return compose(sender, title, DeployState(), text, (STATUS,))
         case NodesDue(text):
             return notice.nodes_due(sender, text)
     raise TypeError(f"there is no message {type(action).__name__}")

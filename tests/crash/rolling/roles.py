@@ -6,7 +6,7 @@ from pathlib import Path
 
 from quorumshift.config import load
 from quorumshift.engines.rolling.functions import extra_actions
-from quorumshift.function_specs import action_of, specs_of
+from quorumshift.function_specs import action_of, permitted, specs_of
 
 _FILE = Path(__file__).parents[2] / "testdata" / "rolling.toml"
 _PREFIXES = {"stepfunctions": "states"}
@@ -15,7 +15,8 @@ _NOT_OF_AWS = ("raft", "probe")
 
 def lacking(settings, function, api, operation):
     """Return the action of a call if the function's role lacks it. A command has no role."""
-    granted = _granted(bool(settings.services), settings.manages_members).get(function)
+    roles = _granted(bool(settings.services), settings.manages_members, bool(settings.observe_only))
+    granted = roles.get(function)
     if granted is None or api in _NOT_OF_AWS:
         return ""
     action = _action(api, operation)
@@ -28,9 +29,10 @@ def _action(api, operation):
 
 
 @functools.cache
-def _granted(per_node, managed):
+def _granted(per_node, managed, observes):
     keys = {
         "cluster.membership": "managed" if managed else "static",
+        "deployment.observe_only": observes,
         "alarms.own": ["errors"],
         "raft.snapshot_days": 7,
         "build.repository": "https://github.com/example/sample",
@@ -40,5 +42,6 @@ def _granted(per_node, managed):
     configuration = load(_FILE, keys)
     specs, extra, roles = specs_of(configuration), extra_actions(configuration), defaultdict(set)
     for name, spec in specs.items():
-        roles[spec.role or name] |= {*map(action_of, (*spec.actions, *extra.get(name, ())))}
+        actions = permitted(configuration, (*spec.actions, *extra.get(name, ())))
+        roles[spec.role or name] |= {*map(action_of, actions)}
     return {name: roles[spec.role or name] for name, spec in specs.items()}

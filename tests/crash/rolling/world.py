@@ -7,7 +7,7 @@ only by a declaration, with the answers ``early``, ``wide`` or ``lone``), ``tagg
 one tag, which each build moves), ``forced`` (the same, and no revision is registered), ``anew``
 (ECS's own rollback keeps no task, and resolves the tag again) and ``one-way`` (the new version
 converts its volume, and the file says so). ``sleeps``: ``may_scale_to_zero = true``. All else is as
-in a file that ``init`` writes."""
+in a file that ``init`` writes. ``observes``: the guard only observes; see ``observing``."""
 
 from __future__ import annotations
 
@@ -294,6 +294,9 @@ class RollingWorld(World):
             self._shortcuts = {**self._shortcuts, **IN_TURN}
         self.machines.variants = {DEPLOY: "guard", HANDOVER: "repair"}
         self.functions.timeouts = TIMEOUT | {name: _SPECS[name].timeout_seconds for name in _POLLS}
+        if self.settings.observe_only:  # `install` ends with this call, and locks nothing
+            self.hub.after(0, lambda: self.functions.send("Keep", {}))
+            return
         until = BEGAN + self.settings.policy.lock_minutes * 60
         for task in self.service.tasks:
             task.tags[key_at(TAG, BEGAN)] = LockRecord(until).text()
@@ -344,6 +347,7 @@ class RollingWorld(World):
             node_bake_seconds=0 if "unbaked" in self._how else SERVICE.node_bake_seconds,
             roll_back_others=None if "older" in self._how else "hold" not in self._how,
             replace_due_nodes="passive" not in self._how,
+            observe_only="observes" in self._how or None,
             may_scale_to_zero="sleeps" in self._how,
             approve=("before-traffic",) * ("asks" in self._how),
             irreversible="one-way" in self._how,

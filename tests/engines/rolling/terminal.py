@@ -93,6 +93,8 @@ class Terminal:
         self.world, self.folder, self.printed = world, folder, ""
         if (others := world.settings.roll_back_others) is not None:
             deployment += f"\nroll_back_others = {json.dumps(others)}"
+        if world.settings.observe_only:
+            deployment += "\nobserve_only = true"
         server = f'dialect = "{world.settings.dialect}"\n'
         if world.server:
             server += tomli_w.dumps({"raft": {"declared": asdict(world.settings.raft_options)}})

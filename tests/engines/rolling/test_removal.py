@@ -146,6 +146,15 @@ def test_no_update_releases_a_lock_even_if_it_removes_the_resource(guarded):
     assert sum("released 0 locks" in one["message"] for one in said) == 5  # two are checks
 
 
+def test_an_update_to_observing_fails_while_a_lock_of_ours_is_left(guarded):
+    def observe(resources):
+        resources["VoteLocks"]["Properties"]["Observes"] = "true"
+
+    with pytest.raises(ProvisionFailed, match="quorumshift unlock --all"):
+        guarded.update(observe)
+    assert guarded.protected() == [True, True, True]
+
+
 def test_a_refused_release_fails_the_deletion_which_can_be_repeated(guarded):
     iam, lambdas = guarded.world.client("iam"), guarded.world.client("lambda")
     role = lambdas.get_function_configuration(FunctionName=f"{guarded.name}-release-locks")["Role"]

@@ -9,5 +9,6 @@
 ``reports``      the messages about the cluster
 ``all_clear``    the messages which say that a trouble is over
 ``repair``       when the repair loop and the watch go on, and when they end
+``observing``    all that a guard does while it only observes
 ===============  =============================================================
 """

@@ -1,0 +1,79 @@
+"""What the commands show and refuse while a guard only observes."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import math
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.cli.guard_fleet import as_the_guard_sees, gap_of_table
+from quorumshift.cli.guard_views import GuardViews
+from quorumshift.cli.service import tell
+from quorumshift.domain.data import to_json
+from quorumshift.domain.errors import Transient
+from quorumshift.domain.observing import HOW_TO_GUARD, NOT_GUARDED, REFUSAL
+from quorumshift.guard.decisions.tallies import advice_for, sample_of
+from quorumshift.guard.model.journals import Journal
+
+if TYPE_CHECKING:
+    from quorumshift.domain.cluster.observation import ClusterObservation
+    from quorumshift.domain.recovery.gaps import Gap
+    from quorumshift.ports.deployments import Hold
+    from quorumshift.report.nodes import NodeRow
+
+_ALLOWED = (
+    *("status", "verify", "plan", "history", "report", "watch"),
+    *("doctor", "policy", "probe", "install", "uninstall"),
+)
+"""The commands that leave the cluster alone. A new one is refused until it is listed."""
+
+
+class ObserverViews(GuardViews):
+    def why_refused(self, command: str) -> str:
+        """``unlock`` must still release a lock that a guard has left."""
+        if command in _ALLOWED:
+            return ""
+        services = self.service.settings.ecs_services if command == "unlock" else ()
+        if any(self.service.protection.ending_within(name, math.inf) for name in services):
+            return ""
+        return f"nothing was done: {REFUSAL}"
+
+    def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
+        sample = sample_of(*as_the_guard_sees(self.service, seen, self._reader.services()))
+        gap = gap_of_table(self._deployments)  # the other gaps are about locks
+        advice = advice_for(sample) or (f"{gap.fix}. {gap.cause}" if gap else "")
+        found = {"gaps": to_json((gap,) if gap else ()), "quorum": sample.quorum}
+        if advice:
+            return found | {"next": advice}
+        return found | {"next": f"to guard the cluster, {HOW_TO_GUARD}", "nextCommand": None}
+
+    def status(
+        self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
+    ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
+        report = "not known: the guard's table does not answer"
+        with contextlib.suppress(Transient):
+            seen = self._deployments.store.named(Journal.SIGHTINGS).read()
+            report = seen.report if seen else ""
+        nodes = tuple(replace(row, why_unlocked="") for row in nodes)
+        return found | {
+            "observeOnly": True,
+            "observed": report,
+            "nodes": found["nodes"] and to_json(nodes),
+            "risk": " ".join(f"{risk}." for risk in self._reader.risks()),
+            "hold": None,
+            "unlock": None,
+            "paused": "",
+        }, nodes
+
+    def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
+        tell(f"{NOT_GUARDED} The plan is what it would do without deployment.observe_only.")
+        return super().plan(options)
+
+    def why_needed(self) -> str:
+        return ""
+
+
+VIEWS = ObserverViews

@@ -1,0 +1,194 @@
+"""The duties of a guard that only observes. They send messages, and write to its own table.
+
+An event or the schedule finds that something has changed, and starts an execution of the repair
+loop's state machine. Only that one counts and reports, so no two functions write at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from quorumshift.domain.cluster.health import alarms
+from quorumshift.domain.maintenance.plan import due_text
+from quorumshift.domain.rules import Rule
+from quorumshift.guard.decisions import reminders, tallies
+from quorumshift.guard.model import alerts
+from quorumshift.guard.model.actions import Action, Append, Machine, StartExecution
+from quorumshift.guard.model.journals import Identity, Journal, Reported
+from quorumshift.guard.model.knowledge import Knowledge
+from quorumshift.guard.model.notifications import (
+    DeploymentSeen,
+    HealthChanged,
+    NodesDown,
+    NodesDue,
+    Over,
+)
+from quorumshift.guard.model.plan import Plan, Save, Then
+from quorumshift.guard.model.services import primaries
+from quorumshift.guard.model.sightings import Condition, Sightings
+from quorumshift.guard.model.state import State
+
+_LASTING_SECONDS = {Condition.OUTAGE: 45.0, Condition.SICK: 300.0, Condition.WELL: 30.0}
+"""A condition is reported after so long. An election, or ECS's restart of a task, ends sooner."""
+_SECONDS_A_SERVICE = 0.4
+"""Between two observations of a deployment. That takes a quarter of the account's listings."""
+_TROUBLE_SECONDS = 15
+"""Between two observations of a trouble."""
+_MOST_POLLS = 1500
+"""Of one execution, whose history is limited. Its end is an event, which starts the next."""
+
+
+def _remembered(known: Knowledge) -> Sightings:
+    """Return what was seen last. If it has guarded since, it goes on from the good version."""
+    seen = known.sightings or Sightings(Condition.WELL, Condition.WELL)
+    good = tuple(version.deployment for version in known.stored.good.values())
+    if good and all(good):
+        return replace(seen, deployments=good, outdated=0, tally=None)
+    return known.sightings or replace(seen, deployments=primaries(known.observation.services))
+
+
+def _storing(known: Knowledge, seen: Sightings, *messages: Action) -> Plan:
+    """Return the plan that sends, and then stores. So a message that fails is sent again."""
+    actions = [*messages, Append(Journal.SIGHTINGS, seen)]
+    return Plan(known.with_reading(Knowledge.sightings, seen), actions)
+
+
+def forget_identity(known: Knowledge) -> Plan | None:
+    """Forget which cluster was guarded. The team may rebuild it now without telling us."""
+    if not (known.identity and known.identity.members):
+        return None
+    return Plan(known, [Append(Journal.IDENTITY, Identity())])
+
+
+def start_observing(known: Knowledge) -> Plan | None:
+    """Start the execution that observes closely, if it has work."""
+    if known.last_repair.running:
+        return None
+    seen = _remembered(known)
+    if known.sightings is None:
+        return replace(_storing(known, seen), then=Then.SAME_DUTY)
+    condition = tallies.sample_of(known.observation, known.limits).condition
+    if tallies.tally_after(seen, known.observation, known.limits):
+        why = "ECS deploys."
+    elif condition is not seen.reported or _needs_reminder(seen, known.now):
+        why = "The cluster's health may need a message."
+    else:
+        return None
+    return Plan(known, [StartExecution(Machine.REPAIR, known.last_repair.name, "observe", why=why)])
+
+
+def _needs_reminder(seen: Sightings, now: float) -> bool:
+    is_due = now - seen.reported_at >= reminders.interval(seen.times)
+    return is_due and seen.reported is not Condition.WELL
+
+
+def report_due_nodes(known: Knowledge) -> Plan | None:
+    """Report the nodes that AWS is going to stop."""
+    if not known.invocation.maintains or known.observation.missing:
+        return None
+    plan, _ = known.maintenance
+    if not plan.nodes:
+        return None
+    why = "This guard replaces nothing, so restart them yourself in time, one after the other."
+    plan = replace(plan, rule=Rule.DISABLED, why=why)
+    message = NodesDue(f"{due_text(plan.nodes)} {why}", once=plan.cause_to_report())
+    return Plan(known, [message, Append(Journal.DUE, plan)])
+
+
+def count_observation(known: Knowledge) -> Plan:
+    """Add an observation to what was seen. An unguarded deployment outdates the good version of an
+    earlier time as a guard, so that is forgotten: a later guard must not roll back to it."""
+    if known.stored.has_open_deployment and known.running_deploy.running:
+        return Plan(known, then=Then.RETURN)  # the stack is being changed, and a guard has it
+    observation = known.observation
+    seen = _remembered(known)
+    condition = tallies.sample_of(observation, known.limits).condition
+    seen = replace(
+        seen,
+        deployments=primaries(observation.services),
+        outdated=tallies.count_outdated(observation),
+        tally=tallies.tally_after(seen, observation, known.limits),
+        condition=condition,
+        since=seen.since if condition is seen.condition else observation.at,
+    )
+    forget = Save(State(), over=known.stored) if seen.tally and known.stored.good else None
+    return replace(_storing(known, seen), change=forget)
+
+
+def report_condition(known: Knowledge) -> Plan | None:
+    """Report a lost quorum or a sick node once it has lasted, and its end. That one node is out
+    during a deployment is no news."""
+    seen = known.sightings
+    if seen is None or known.observation.at - seen.since < _LASTING_SECONDS[seen.condition]:
+        return None
+    is_same = seen.condition is seen.reported
+    is_usual = seen.tally and (seen.reported, seen.condition) == (Condition.WELL, Condition.SICK)
+    if is_usual or (is_same and not _needs_reminder(seen, known.now)):
+        return None
+    times = seen.times + 1 if is_same else 1
+    seen = replace(seen, reported=seen.condition, reported_at=known.now, times=times)
+    return _storing(known, seen, *_condition_messages(known))
+
+
+def _condition_messages(known: Knowledge) -> list[Action]:
+    """Return the messages that a guard would send too. If it begins to guard while a node is sick,
+    the journal of the health makes it report the end."""
+    facts = known.observation.facts
+    sample = tallies.sample_of(known.observation, known.limits)
+    if sample.condition is Condition.WELL:
+        return [*_all_clears(known, ("outage", "unhealthy")), Append(Journal.HEALTH, Reported())]
+    text = tallies.condition_text(sample, known.observation)
+    advice = tallies.advice_for(sample)
+    if sample.condition is Condition.OUTAGE:
+        return [NodesDown(f"{text} Next: {advice}.", leaderless=sample.quorum is False)]
+    can_wait = (known.observation.tolerance or 0) > 0 and not alarms(facts.observation)
+    return [
+        *_all_clears(known, ("outage",)),
+        HealthChanged(text, advice, is_well=False, can_wait=can_wait),
+        Append(Journal.HEALTH, Reported(told=len(facts.health.healthy), told_at=known.now)),
+    ]
+
+
+def _all_clears(known: Knowledge, events: Collection[str]) -> list[Action]:
+    """Return the all-clear of each of these troubles that is open."""
+    since = {trouble.event: trouble.since for trouble in known.troubles if trouble.event in events}
+    return [Over(kind, since[kind.event]) for kind in alerts.KINDS if kind.event in since]
+
+
+def report_other_ends(known: Knowledge) -> Plan | None:
+    """While all is well, end the other troubles: a retirement, a failure of our own, and what was
+    open when it stopped guarding."""
+    if not known.troubles or known.running_repair.running:
+        return None
+    if tallies.sample_of(known.observation, known.limits).condition is not Condition.WELL:
+        return None
+    lasting = {alerts.NODES_DUE.event} if known.maintenance[0].nodes else set()
+    return Plan(known, _all_clears(known, {trouble.event for trouble in known.troubles} - lasting))
+
+
+def report_deployment(known: Knowledge) -> Plan | None:
+    """Say what a deployment has done to the cluster, once it is over."""
+    seen = known.sightings
+    if not (seen and seen.tally and tallies.is_over(seen.tally, known.limits)):
+        return None
+    text = tallies.report_of(seen.tally, known.observation, known.limits)
+    message = DeploymentSeen(text, seen.tally.was_lost, tallies.advice_for(seen.tally.last))
+    return _storing(known, replace(seen, tally=None, report=text), message)
+
+
+def observe_again_or_return(known: Knowledge) -> Plan | None:
+    """Observe a deployment closely, and a trouble until its first reminder. After that the schedule
+    is enough."""
+    seen = known.sightings
+    if seen is None or known.invocation.polls >= _MOST_POLLS:
+        return None
+    if seen.tally and known.now < known.invocation.began + known.invocation.seconds:
+        pause = max(1.0, known.limits.services * _SECONDS_A_SERVICE)
+        return Plan(known, sleep=pause, then=Then.NEXT_ROUND)
+    is_fresh = seen.reported is not Condition.WELL and seen.times == 1
+    is_unsaid = seen.condition is not seen.reported or _needs_reminder(seen, known.now)
+    if not (seen.tally or is_fresh or is_unsaid):
+        return None
+    next_poll = 0 if seen.tally else _TROUBLE_SECONDS
+    return Plan(known.with_notes(replace(known.notes, next_poll=next_poll)))

@@ -1,0 +1,296 @@
+"""Counts what a deployment without locks does to the cluster, and says it.
+
+Only observations count, and before the first one ECS's timestamps. All other time is reported as
+not seen.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from itertools import pairwise
+
+from quorumshift.domain.cluster.health import alarms
+from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
+from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.identity import identity_of, why_another
+from quorumshift.guard.decisions.outage import says_leaderless
+from quorumshift.guard.model.observation import Limits, Observation
+from quorumshift.guard.model.services import ServiceState, why_twins
+from quorumshift.guard.model.sightings import Condition, Sample, Sightings, Tally
+
+_LONGEST_GAP = 30.0
+"""Two observations that are further apart say nothing about the time between them."""
+_QUIET_SECONDS = 60.0
+"""So long after a deployment has settled, a tool may still go on to its next service."""
+
+
+def sample_of(observation: Observation, limits: Limits) -> Sample:
+    """Return which nodes are out, and whether there is a quorum."""
+    cluster = observation.facts.observation
+    down: list[str] = []
+    unreachable: list[str] = []
+    for service, running in zip(observation.services, observation.tasks, strict=True):
+        stopping = {task.address for task in service.tasks if not task.wanted}
+        nodes = [
+            node
+            for node in cluster.nodes
+            if node.task in running.tasks or (node.stopping and node.address in stopping)
+        ]
+        lacking = running.desired - sum(map(_serves, nodes))
+        silent = min(lacking, sum(node.ready and not node.report for node in nodes))
+        unreachable += [service.name] * silent
+        down += [service.name] * (lacking - silent)
+    has_quorum = _has_quorum(observation, limits, cluster.desired - len(down))
+    healthy = len(observation.facts.health.healthy)
+    wanted = max(len(cluster.voters), cluster.desired_voters)
+    if limits.is_scaled_to_zero(observation.services, observation.missing):
+        condition = Condition.WELL
+    elif healthy < max(1, cluster.desired - 1) if cluster.declared else not has_quorum:
+        condition = Condition.OUTAGE
+    elif healthy < wanted or observation.missing or alarms(cluster):
+        condition = Condition.SICK
+    else:
+        return Sample(cluster.at, cluster.desired, (), (), has_quorum, Condition.WELL)
+    return Sample(cluster.at, cluster.desired, (*down,), (*unreachable,), has_quorum, condition)
+
+
+def _serves(node: Node) -> bool:
+    return bool(node.report and not node.report.complaint) and node.role is not RaftRole.LEARNER
+
+
+def _has_quorum(observation: Observation, limits: Limits, not_down: int) -> bool | None:
+    """Deny a quorum only on the word of the nodes or of ECS: our own network may be at fault."""
+    cluster = observation.facts.observation
+    if cluster.declared:
+        return None
+    if observation.facts.health.leader:
+        return True
+    if limits.managed:
+        lost = find_lost_quorum(cluster)
+        too_few = not not_down or (lost is not None and not lost.may_come_back)
+    else:
+        too_few = not_down < quorum(limits.services)
+    return False if says_leaderless(cluster) or (too_few and not observation.missing) else None
+
+
+def count_outdated(observation: Observation) -> int:
+    """Return how many tasks ECS has yet to replace."""
+    return sum(len(service.outdated) for service in observation.tasks)
+
+
+def tally_after(seen: Sightings, observation: Observation, limits: Limits) -> Tally | None:
+    """Return the tally with one more observation; ``None``: nobody deploys. A deployment that was
+    reported as stuck gets a new tally when it moves again."""
+    sample = sample_of(observation, limits)
+    outdated = count_outdated(observation)
+    by_age = sorted(observation.services, key=lambda service: service.primary.at)
+    updated = [service for service in by_age if service.primary.id not in seen.deployments]
+    tally = seen.tally
+    if updated or outdated != seen.outdated:
+        began = min([sample.at, *(service.primary.at for service in updated)])
+        tally = tally or Tally(
+            (), began, sample.at, sample, sample, sample.at, identity=identity_of(observation.facts)
+        )
+        moving = (service.name for service in by_age if service in updated or service.replaced)
+        names = tuple(dict.fromkeys((*tally.services, *moving)))
+        tally = replace(tally, services=names, moved_at=sample.at)
+    if tally is None:
+        return None
+    before = tally.last.out
+    if seen.tally is None:
+        tally, before = _with_timestamps(tally, observation, limits)
+    return replace(
+        _with_seconds(tally, sample),
+        last=sample,
+        worst=max(tally.worst, sample, key=_harm),
+        busy_at=sample.at if outdated or sample.condition is not Condition.WELL else tally.busy_at,
+        was_lost=tally.was_lost or sample.quorum is False,
+        waits={**_waits(tally, before, sample), **tally.waits},
+        unbaked=tally.unbaked or _skips_bake(tally, observation, limits),
+        twins=tally.twins or (not limits.managed and bool(why_twins(observation.tasks))),
+    )
+
+
+def _harm(sample: Sample) -> tuple[int, int]:
+    return len(sample.out), len(sample.down)
+
+
+def _with_timestamps(
+    tally: Tally, observation: Observation, limits: Limits
+) -> tuple[Tally, tuple[str, ...]]:
+    """Add what ECS proves about the time before the first observation, which waits for an event and
+    two cold starts. Also returns the nodes that were down in the end."""
+    services = observation.services
+    tasks = (task for service in services for task in service.tasks)
+    times = {at for task in tasks for at in (task.created, task.pulled, task.exited)}
+    moments = sorted(at for at in times if tally.began <= at < tally.first_seen)
+    has_fixed_voters = not (limits.managed or observation.facts.observation.declared)
+    down: tuple[str, ...] = ()
+    for at, until in pairwise((*moments, tally.first_seen)):
+        before = down
+        down = tuple(
+            service.name for service in services for _ in range(_count_exited(service, at))
+        )
+        sample = replace(tally.last, at=at, down=down, unreachable=())
+        tally = replace(
+            tally,
+            worst=max(tally.worst, sample, key=_harm),
+            waits={**_waits(tally, before, sample), **tally.waits},
+            has_timestamps=tally.has_timestamps or bool(down),
+        )
+        if has_fixed_voters and limits.services - len(down) < quorum(limits.services):
+            tally = replace(tally, was_lost=True, lost_seconds=tally.lost_seconds + until - at)
+    return tally, down
+
+
+def _count_exited(service: ServiceState, at: float) -> int:
+    """Return how many of a service's nodes had exited then, and cannot have had a successor."""
+    tasks = [task for task in service.tasks if task.started or task.pulled]
+    begun = sum((task.pulled or task.created) <= at for task in tasks)
+    exited = sum(0 < task.exited <= at for task in tasks)
+    return min(exited, int(service.described["desiredCount"]) - (begun - exited))
+
+
+def _with_seconds(tally: Tally, sample: Sample) -> Tally:
+    """Add the time since the last observation."""
+    seconds = sample.at - tally.last.at
+    both = {tally.last.quorum, sample.quorum}
+    if seconds > _LONGEST_GAP:
+        return replace(tally, unseen_seconds=tally.unseen_seconds + seconds)
+    if both == {False}:
+        return replace(tally, lost_seconds=tally.lost_seconds + seconds)
+    if both == {True}:
+        return tally
+    return replace(tally, unsure_seconds=tally.unsure_seconds + seconds)
+
+
+def _waits(tally: Tally, was_out: Sequence[str], sample: Sample) -> dict[str, tuple[str, ...]]:
+    """Return each updated service that has just lost a node while others were out, with those. Of
+    nodes that went between the same two observations, a guard would have let one go."""
+    fallen = (Counter(sample.out) - Counter(was_out)) & Counter(sample.down)
+    stopped = [name for name in tally.services for _ in range(fallen[name])]
+    out = [*(Counter(sample.out) - Counter(stopped)).elements()]
+    waits = {}
+    for name in stopped:
+        if out:
+            waits[name] = tuple(out)
+        out.append(name)
+    return waits
+
+
+def _skips_bake(tally: Tally, observation: Observation, limits: Limits) -> bool:
+    """Whether two old tasks are gone sooner after the deployment's start than a bake takes."""
+    updated = (service for service in observation.tasks if service.name in tally.services)
+    gone = sum(service.desired - len(service.outdated) for service in updated)
+    return gone > 1 and observation.at - tally.began < limits.bake_seconds
+
+
+def is_over(tally: Tally, limits: Limits) -> bool:
+    """Whether the deployment has settled, or has not moved for as long as a node may take."""
+    quiet = tally.last.at - max(tally.busy_at, tally.moved_at)
+    return quiet >= _QUIET_SECONDS or tally.last.at - tally.moved_at >= limits.node_seconds
+
+
+# The words
+
+
+def report_of(tally: Tally, observation: Observation, limits: Limits) -> str:
+    """Say what was seen of a deployment, what a guard would have done, and what was not seen."""
+    began = f"{datetime.fromtimestamp(tally.began, UTC):%Y-%m-%d %H:%M} UTC"
+    which = f"The deployment of {and_list(tally.services) or 'the cluster'} at {began}"
+    late = math.ceil(tally.first_seen - tally.began)
+    if not (tally.busy_at or tally.was_lost):
+        return (
+            f"{which} was over at the first observation, {late} s later. It is not known how many "
+            "nodes were down, or whether the quorum held."
+        )
+    sentences = [f"{which} has {'NOT settled' if tally.busy_at == tally.last.at else 'ended'}."]
+    sentences += [_worst_text(tally.worst), _quorum_text(tally, observation)]
+    if tally.twins:
+        sentences.append("A new task ran beside an old one under the same id, which can lose data.")
+    if tally.identity and why_another(observation.facts, tally.identity):
+        sentences.append("ANOTHER OR AN EMPTIED CLUSTER answers now: check your data.")
+    sentences.append(_waits_text(tally, limits))
+    unseen = []
+    if tally.has_timestamps:
+        sentences.append(f"Of the first {late} s, only ECS's timestamps tell.")
+    elif late:
+        unseen.append(f"the first {late} s")
+    if tally.unseen_seconds:
+        unseen.append(f"{tally.unseen_seconds:.0f} s later on")
+    unseen.append("the moments between two observations")
+    return " ".join((*sentences, f"Not seen: {and_list(unseen)}."))
+
+
+def _worst_text(worst: Sample) -> str:
+    if not worst.out:
+        return "No node was seen down."
+    if len(worst.out) == 1:
+        return "No two nodes were seen down together."
+    if not worst.unreachable:
+        return f"{len(worst.down)} of {worst.nodes} nodes were down together."
+    return (
+        f"Of {worst.nodes} nodes, {len(worst.down)} down and {len(worst.unreachable)} unreachable "
+        "were seen together."
+    )
+
+
+def _quorum_text(tally: Tally, observation: Observation) -> str:
+    if observation.facts.observation.declared:
+        return "This server does not tell whether it had a quorum."
+    lost = math.floor(tally.lost_seconds)
+    unsure = math.ceil(tally.unsure_seconds)
+    if tally.was_lost:
+        how_long = f"for at least {lost} s" if lost else "for a moment"
+        more = f", and none was confirmed for {unsure} s more" if unsure else ""
+        return f"There was NO QUORUM {how_long}{more}."
+    if unsure or not tally.last.quorum:
+        return f"No quorum was confirmed for {unsure} s, but none was seen lost."
+    return "Each observation showed a quorum."
+
+
+def _waits_text(tally: Tally, limits: Limits) -> str:
+    waits = [
+        f"before {name} for {_nodes_text(tally.waits[name])}"
+        if name not in tally.waits[name]
+        else f"before each task of {name} for the last one's successor"
+        for name in tally.services
+        if name in tally.waits
+    ]
+    if tally.unbaked:
+        waits.append(f"{limits.bake_seconds} s after the first new node, to try its version")
+    if not waits:
+        return "Nothing was seen for which a guard would have waited."
+    return f"A guard would have waited {'; '.join(waits)}."
+
+
+def _nodes_text(services: Sequence[str]) -> str:
+    counts = Counter(services).items()
+    return and_list([name if count == 1 else f"{count} nodes of {name}" for name, count in counts])
+
+
+def condition_text(sample: Sample, observation: Observation) -> str:
+    """Say what is wrong with the nodes now."""
+    facts = observation.facts
+    lists = {
+        "Gone from ECS": observation.missing,
+        "Down": sample.down,
+        "Unreachable": sample.unreachable,
+    }
+    sentences = [f"{label}: {_nodes_text(names)}." for label, names in lists.items() if names]
+    return " ".join((*sentences, *alarms(facts.observation))) or facts.verdict.sentence
+
+
+def advice_for(sample: Sample) -> str:
+    """Return what to do, with its reason. It names no command that an observing guard refuses."""
+    if sample.condition is Condition.WELL:
+        return ""
+    logs = "read ECS's events and the nodes' logs, because this guard mends nothing"
+    if sample.condition is Condition.OUTAGE and sample.quorum is None and sample.unreachable:
+        return f"check with `quorumshift doctor` that the functions reach the nodes; then {logs}"
+    return f"stop no healthy task, and {logs}"

@@ -1,0 +1,44 @@
+"""Plays a day with a guard that only observes: ``ObservedWorld(schedule, engine=ENGINE).run()``.
+
+The engine is any with ``outside``. The team deploys at second 60, or at that of a fault ``late``.
+"""
+
+from __future__ import annotations
+
+import re
+
+from tests.crash.faults import Fault
+from tests.crash.rolling.attended import _Day
+from tests.crash.rolling.world import LATE
+
+_READS = ("describe", "list", "get", "observe")
+_AFTER_SECONDS = 2400.0
+
+
+class ObservedWorld(_Day):
+    """It is wrong if a function changes ECS or a node, or if a report overstates the outage."""
+
+    def __init__(self, schedule=(), size=3, *, engine, **more):
+        super().__init__((Fault(LATE, 60), *schedule), size, engine=f"{engine},observes", **more)
+
+    @property
+    def reports(self):
+        """The first line of each message about a deployment."""
+        sent = self.aws.messages
+        return [text.partition("\n")[0] for _, subject, text in sent if "observed a" in subject]
+
+    @property
+    def claimed_seconds(self):
+        """For how long there was no quorum, by those."""
+        return sum(map(int, re.findall(r"NO QUORUM for at least (\d+) s", " ".join(self.reports))))
+
+    def _is_over(self):
+        return self.hub.now >= self.last_fault + _AFTER_SECONDS
+
+    def _judge(self):
+        self.watcher.look()
+        for call in self.calls.made:
+            if call.api in ("ecs", "raft") and not call.operation.startswith(_READS):
+                yield "changed", f"{call.by} has called {call.operation}"
+        if self.claimed_seconds > (true := self.watcher.down_seconds):
+            yield "overstated", f"{self.claimed_seconds} s without a quorum, and not {true:.0f}"

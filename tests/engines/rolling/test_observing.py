@@ -1,0 +1,252 @@
+"""A guard that only observes, with its real handlers and commands in the simulation."""
+
+import contextlib
+import os
+import re
+from dataclasses import replace
+
+import pytest
+
+import tasks.wiring
+from quorumshift.config import load
+from quorumshift.config.reading import as_stored
+from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.domain.observing import NOT_GUARDED
+from tests.cli.test_adoption import run
+from tests.crash.aws import when
+from tests.crash.faults import read
+from tests.crash.machines import DEPLOY, HANDOVER
+from tests.crash.rolling.ecs import RollingAws
+from tests.crash.rolling.observing import ObservedWorld
+from tests.crash.rolling.world import FIRST, KINDS
+from tests.crash.service import STARTS_SECONDS
+from tests.engines.rolling.accounts import RollingAccount
+from tests.engines.rolling.terminal import terminal
+from tests.engines.rolling.test_overruling import hang
+from tests.synthesized import ROLLING
+
+
+def day(shape, faults=""):
+    world = ObservedWorld(read(faults, KINDS), engine=f"rolling:{shape},outside")
+    assert not world.run().wrong
+    return world
+
+
+@contextlib.contextmanager
+def observed(folder, faults=""):
+    with terminal("static,observes", folder) as at:
+        at.wait(30)
+        for fault in read(faults, KINDS):
+            at.world.deeds.do(fault)
+        yield at
+        assert "denied" not in at.world.watcher.wrong
+        at.world.watcher.wrong.clear()  # those judges expect a guard
+
+
+def titles(at):
+    assert all(NOT_GUARDED in text for _, _, text in at.world.aws.messages)
+    return [re.fullmatch(r"\w+: (.*) \[not guarded]", sent[1])[1] for sent in at.world.aws.messages]
+
+
+def mend(at):
+    for task in at.world.service.tasks:
+        at.world.cluster.at(task.address).up = True
+    at.world.service.touch()
+
+
+def test_the_report_has_the_nodes_the_true_outage_and_where_a_guard_would_have_waited():
+    world = day("static")
+    (report,) = world.reports
+    assert "3 of 3 nodes were down together" in report
+    assert "before node-2 for node-1; before node-3 for node-1 and node-2; 300 s after" in report
+    assert 0 < world.watcher.down_seconds - 8 <= world.claimed_seconds
+    assert {execution.status for execution in world.machines.all.values()} == {"SUCCEEDED"}
+
+
+def test_a_deployment_that_was_over_before_the_first_observation_gets_no_verdict():
+    (report,) = day("static,deaf").reports
+    assert "was over at the first observation" in report
+    assert "It is not known how many nodes were down, or whether the quorum held" in report
+
+
+def test_the_timestamps_of_ecs_prove_an_outage_that_no_observation_saw(monkeypatch):
+    describe = RollingAws._task
+
+    def with_times(aws, task):
+        described = describe(aws, task)
+        exits = [when(at) for at, each, _ in aws._stopped() if each is task]
+        exited = {"executionStoppedAt": exits[0]} if exits else {}
+        pull = when(described["createdAt"].timestamp() + STARTS_SECONDS - 1)
+        return {**described, **exited, "pullStartedAt": pull}
+
+    monkeypatch.setattr(RollingAws, "_task", with_times)
+    world = day("static,deaf")
+    (report,) = world.reports
+    assert "3 of 3 nodes were down together" in report
+    assert "before node-2 for node-1; before node-3 for node-1 and node-2" in report
+    assert "only ECS's timestamps tell" in report
+    assert world.claimed_seconds > 0
+
+
+def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_outage(tmp_path):
+    with observed(tmp_path) as at:
+        revision = at.world.register(FIRST)
+        for name in at.world.service.counts:
+            at.world.service.update(name, revision)
+            at.wait(80)
+        at.wait(120)
+        assert titles(at) == ["observed a deployment"]
+        report = at.json(0, "status")["observed"]
+        assert report in at.message("observed")
+        assert "No two nodes were seen down together" in report
+        assert "NO QUORUM" not in report
+        assert "before node" not in report
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("shape", "faults", "said"),
+    [
+        ("static", "bad:crashes@0", "has NOT settled"),
+        ("static", "outage:dynamodb@70+200", "s later on"),
+        ("static", "outage:sns@0+400", "NO QUORUM"),
+        ("static", "twins@30", "under the same id"),
+        ("static,declared", "", "does not tell whether it had a quorum"),
+        ("pool,declared", "", "does not tell whether it had a quorum"),
+        ("double", "", "has NOT settled"),
+        ("each-joining", "", "would have waited"),
+    ],
+)
+def test_a_bad_day_gets_one_report_and_nothing_is_changed(shape, faults, said):
+    (report,) = day(shape, faults).reports
+    assert said in report
+
+
+def test_a_sick_node_and_a_lost_quorum_are_reported_and_so_are_their_ends(tmp_path):
+    with observed(tmp_path) as at:
+        hang(at, "node-3")
+        at.until(lambda: titles(at))
+        assert "Unreachable: node-3." in at.message("not healthy")
+        hang(at, "node-2")
+        at.wait(120)
+        status = at.json(0, "status")
+        assert (status["quorum"], status["nextCommand"]) == (False, None)
+        assert status["next"] in at.message("lost its quorum")
+        mend(at)
+        at.wait(120)
+        assert titles(at) == [
+            "the Raft cluster is not healthy",
+            "the Raft cluster has lost its quorum",
+            "enough nodes are healthy again",
+            "the Raft cluster is healthy again",
+        ]
+
+
+def test_nodes_that_only_we_may_not_reach_are_not_called_down(tmp_path):
+    with observed(tmp_path) as at:
+        hang(at, "node-1", "node-2", "node-3")
+        at.until(lambda: titles(at))
+        assert titles(at) == ["nodes are unreachable or not ready"]
+        assert "Down" not in at.message("unreachable")
+        assert at.json(0, "status")["nextCommand"] == "quorumshift doctor"
+
+
+def test_a_retirement_is_reported_once_and_is_over_when_the_team_has_deployed(tmp_path):
+    with observed(tmp_path, "retire@0+604800") as at:
+        at.wait(1300)
+        assert len(titles(at)) == 1
+        assert "restart them yourself" in at.message("must be replaced")
+        assert not at.world.machines.all
+        at.world.update_all(at.world.register(FIRST))
+        at.wait(900)
+        assert titles(at).count("no voter is due") == 1
+
+
+def test_each_command_that_would_act_refuses_and_the_others_work(tmp_path):
+    acting = (
+        *("deploy --image v2 --yes", "rollback --yes", "resume --yes", "stop", "pause"),
+        *("approve", "reject", "replace node-1 --yes", "unlock --all --yes"),
+        f"wait touch {tmp_path / 'deployed'}",
+    )
+    with observed(tmp_path) as at:
+        for line in acting:
+            assert "this guard only observes" in at.run(4, line)
+        assert not at.world.machines.all
+        assert not (tmp_path / "deployed").exists()
+        assert at.run(0, "status").startswith(f"guard {NOT_GUARDED}")
+        assert NOT_GUARDED in at.run(0, "plan")
+        assert "Healthy" in at.run(0, "verify")
+        at.world.update_all(at.world.register(FIRST))
+        at.wait(5)
+        assert "keep ECS waiting" not in at.run(0, "status")
+        assert not any(call.operation == "compare" for call in at.world.calls.made)
+
+
+def test_an_execution_from_the_console_the_action_or_a_schedule_changes_nothing(tmp_path):
+    with observed(tmp_path) as at:
+        deploy = at.world.machines.start(DEPLOY, "console", "{}")
+        repair = at.world.machines.start(HANDOVER, "console", "{}")
+        at.wait(120)
+        assert (deploy.status, repair.status) == ("FAILED", "SUCCEEDED")
+        assert "this guard only observes" in deploy.ended.cause
+        assert "Nothing was touched" in at.message("failed")
+
+
+def switch(at, *, observes):
+    """Change the functions' variables and roles, as an update of the stack does."""
+    at.world.settings = replace(at.world.settings, observe_only=observes)
+    os.environ.update(at.world.settings.environment())
+    tasks.wiring.wiring.cache_clear()
+
+
+def test_a_guard_that_returns_takes_what_was_deployed_meanwhile_as_the_good_version(tmp_path):
+    with terminal("static", tmp_path) as at:
+        at.wait(700)
+        at.run(0, "unlock --all --yes")
+        at.wait(30)
+        switch(at, observes=True)
+        at.wait(700)
+        assert not any("observed" in subject for _, subject, _ in at.world.aws.messages)
+        at.world.update_all(at.world.register(FIRST))
+        at.wait(3600)
+        assert "NO QUORUM" in at.message("observed")
+        at.world.watcher.wrong.clear()
+        switch(at, observes=False)
+        at.wait(700)
+        assert all(task.locked(at.world.hub.now) for task in at.world.service.tasks)
+        assert at.world.first.status == "NONE"
+        at.world.watcher.wrong.clear()
+
+
+def test_an_execution_from_the_time_as_a_guard_sends_the_nodes_nothing(tmp_path):
+    with terminal("double", tmp_path) as at:
+        at.somebody_deploys()
+        at.until(lambda: "NotifyStarted" in at.world.first.states)
+        switch(at, observes=True)
+        before = len(at.world.calls.made)
+        at.wait(200)
+        sent = {call.operation for call in at.world.calls.made[before:] if call.api == "raft"}
+        assert sent == {"observe"}
+        at.world.watcher.wrong.clear()
+
+
+def test_init_writes_the_key_and_a_file_without_it_stores_none(tmp_path):
+    file = tmp_path / "quorumshift.toml"
+    account = RollingAccount("node-1", "node-2", "node-3")
+    assert run(account, file, "init", "--observe")[0] == 2
+    assert run(account, file, "init", "--observe", "--from-service", "main/node-1")[0] == 0
+    assert load(file).deployment.observe_only
+    assert "observe_only" not in as_stored(load(ROLLING))
+
+
+def test_a_file_that_observes_cannot_schedule_deployments():
+    with pytest.raises(InvalidConfiguration, match="such a guard deploys nothing"):
+        load(ROLLING, {"deployment.observe_only": True, "schedule.enabled": True})
+
+
+@pytest.mark.slow
+def test_at_rest_it_costs_less_than_two_and_a_half_dollars_a_month():
+    from benchmarks.cost import measure
+
+    text = measure("", observes=True).text
+    assert float(re.search(r"sum \| \$([\d.]+)", text)[1]) < 2.5, text

@@ -1,0 +1,162 @@
+"""A team observes the playground's real etcd under load, guards it, and goes back and forth.
+
+python -m tests.rehearsal.test_observing FOLDER
+"""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from awsstage.core.processes import die_with_parent
+from awsstage.core.quick import import_moto
+from awsstage.stage import Stage
+from awsstage.testing.isolation import NO_ACCOUNT
+from quorumshift.domain.observing import NOT_GUARDED
+from quorumshift_rehearsal.counting.protocols import ETCD_JSON
+from quorumshift_rehearsal.load import Load
+from quorumshift_rehearsal.observer import Observer
+from quorumshift_rehearsal.playground import CLUSTER, NODES, deploy_all_at_once, start_cluster
+from quorumshift_rehearsal.samples import ROOT
+from quorumshift_rehearsal.service.node import CLIENT_PORT
+from quorumshift_rehearsal.waiting import wait_for
+from tests.clients.test_bad_versions import show
+
+SPEED = 20
+KEY = "observe_only = true"
+READS = ("Describe", "Get", "List")
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
+def test_an_observer_reports_the_outage_that_a_guard_then_prevents(tmp_path):
+    """In a process of its own, because a process can have only one stage."""
+    command = [sys.executable, "-m", "tests.rehearsal.test_observing", tmp_path]
+    assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
+
+
+class Team:
+    def __init__(self, stage, folder):
+        self.stage, self.world, self.folder = stage, stage.world, folder
+        self.ecs = stage.world.client("ecs")
+        self.run(f"init --observe --from-service {CLUSTER}/{','.join(NODES)}")
+        self.file = folder / "quorumshift.toml"
+        self.draft = self.file.read_text().replace(KEY, f"node_bake_seconds = 15\n{KEY}")
+        (folder / "libraries" / "python").mkdir(parents=True)
+
+    def run(self, line, code=0):
+        ran = subprocess.run(
+            [sys.executable, "-m", "quorumshift.cli.main", *line.split()],
+            cwd=self.folder,
+            env={**os.environ, **NO_ACCOUNT, **self.stage.variables},
+            capture_output=True,
+            text=True,
+        )
+        print(f"$ {line}\n{ran.stdout}", flush=True)
+        assert ran.returncode == code, ran.stderr
+        return " ".join(ran.stdout.split())
+
+    def install(self, *, observes, code=0):
+        self.file.write_text(self.draft if observes else self.draft.replace(KEY, ""))
+        return self.run("install --yes --libraries libraries", code)
+
+    def switch(self, *, observes):
+        tasks = self.tasks()
+        said = self.install(observes=observes)
+        assert (NOT_GUARDED if observes else "Guarded: 3 of 3") in said
+        assert self.tasks() == tasks
+        locks = self.ecs.get_task_protection(cluster=CLUSTER, tasks=[*tasks])["protectedTasks"]
+        assert sum(lock["protectionEnabled"] for lock in locks) == (0 if observes else 3)
+        assert bool(self.rights_to_change_ecs()) is not observes
+
+    def tasks(self):
+        return {*self.ecs.list_tasks(cluster=CLUSTER)["taskArns"]}
+
+    def rights_to_change_ecs(self):
+        iam = self.world.client("iam")
+        policies = [
+            iam.get_role_policy(RoleName=role["RoleName"], PolicyName=name)["PolicyDocument"]
+            for role in iam.list_roles()["Roles"]
+            for name in iam.list_role_policies(RoleName=role["RoleName"])["PolicyNames"]
+        ]
+        verbs = re.findall(r'"(?:ecs|iam):([A-Z*][\w*]*)"', json.dumps(policies))
+        return {verb for verb in verbs if not verb.startswith(READS)}
+
+    def calls_that_change_ecs(self):
+        calls = [call for call in self.stage.aws.calls.all() if call.service == "ecs"]
+        assert any(call.caller for call in calls)
+        return [call for call in calls if call.caller and not call.operation.startswith(READS)]
+
+    def deploy_all_at_once(self, title, meanwhile=lambda: None):
+        """Returns the message with this title, what the clients counted, and the true outage."""
+        world, tasks = self.world, self.tasks()
+        began = world.events.now()
+        hosts = [f"{name}.{CLUSTER}.internal" for name in NODES]
+        described = self.ecs.describe_tasks(cluster=CLUSTER, tasks=[*tasks])["tasks"]
+        witness = Observer(world, world.directory, etcd=True)
+        load = Load(
+            world,
+            f"http://{hosts[0]}:{CLIENT_PORT}",
+            20,
+            protocol=ETCD_JSON,
+            instances=world.directory,
+            first=described[0]["containers"][0]["imageDigest"],
+            hosts=self.stage.ecs.cloud_map.hosts,
+            names=",".join(hosts),
+        )
+        witness.start()
+        load.start()
+        self.run("status")
+        deploy_all_at_once(self.stage)
+        meanwhile()
+
+        def messages():
+            sent = world.events.all("notification")
+            return [event for event in sent if event.at > began and title in event.text]
+
+        wait_for(world, messages, f"the message {title!r}", 600)
+        message = messages()[0].data["message"]
+        counted, outage = load.finish(), witness.finish().quorum_lost_seconds
+        print(f"{message}{counted.acknowledged} writes, {counted.failed} failed, outage {outage} s")
+        assert self.tasks().isdisjoint(tasks)
+        assert counted.acknowledged > 100
+        return message, counted, outage
+
+
+def play(team):
+    team.switch(observes=True)
+    assert NOT_GUARDED in team.run("list")
+    message, counted, outage = team.deploy_all_at_once("observed a deployment")
+    assert NOT_GUARDED in message
+    assert "3 of 3 nodes were down together" in message
+    assert "A guard would have waited before node-" in message
+    assert 0 < int(re.search(r"NO QUORUM for at least (\d+) s", message)[1]) <= outage + 1
+    assert counted.failed
+    assert team.calls_that_change_ecs() == []
+
+    def cannot_go_back():
+        assert "cannot go back to observing" in team.install(observes=True, code=4)
+
+    team.switch(observes=False)
+    _, counted, outage = team.deploy_all_at_once(": deployed", cannot_go_back)
+    assert (counted.lost, counted.unreadable, outage) == (0, 0, 0)
+    assert team.calls_that_change_ecs()
+
+    team.switch(observes=True)
+    assert "Removed" in team.run("uninstall --yes")
+    assert team.stage.events("error") == []
+
+
+if __name__ == "__main__":
+    die_with_parent()
+    import_moto()
+    folder = Path(sys.argv[1])
+    (folder / "stage").mkdir(parents=True)
+    with Stage(folder / "stage", SPEED) as stage:
+        stage.listen(show)
+        start_cluster(stage)
+        play(Team(stage, folder))
