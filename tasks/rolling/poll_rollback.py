@@ -52,5 +52,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     )
     return {
         **to_json(status),
-        "poll": pack_poll(replace(poll, cluster=None, verdict=None), event, "rollback"),
+        "poll": pack_poll(replace(poll, cluster=None), event, "rollback"),
     }

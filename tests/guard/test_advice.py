@@ -1,5 +1,6 @@
 """The next step, which messages and ``status`` share; the gaps; and when they are repeated."""
 
+import functools
 from dataclasses import replace
 
 import pytest
@@ -241,10 +242,11 @@ def test_the_codes_of_gaps_are_stored_so_they_never_change():
 
 
 def test_a_hold_is_a_gap_and_so_are_its_locks_anew_in_each_hour():
-    assert not gaps(gaps_of_hold, ONE, three())
-    assert [*gaps(gaps_of_hold, ONE, three(**HELD))] == ["held-r-1"]
+    of_hold = functools.partial(gaps_of_hold, limits=STATIC)
+    assert not gaps(of_hold, ONE, three())
+    assert [*gaps(of_hold, ONE, three(**HELD))] == ["held-r-1"]
     short = {"at": 7200.0, "n0": {"locked_until": 7300.0}}
-    assert [*gaps(gaps_of_hold, ONE, three(**HELD), **short)] == ["held-r-1", "locks-run-out-2"]
+    assert [*gaps(of_hold, ONE, three(**HELD), **short)] == ["held-r-1", "locks-run-out-2"]
 
 
 def test_only_too_few_tasks_are_excused_by_the_key():

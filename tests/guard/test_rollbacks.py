@@ -15,7 +15,7 @@ ABANDON = Abandon(node="s0", why="it crashed")
 DEPLOY = Deploy(
     RegisterVersion(version("good0")), if_full=ABANDON, node="s0", why="Rollback: it crashed"
 )
-EITHER = replace(ABANDON, otherwise=DEPLOY)
+EITHER = replace(ABANDON, otherwise=DEPLOY, no_newer_than=100)
 
 
 def sent_back(text, record=BAD, percentages=None, *, has_twins=False):
@@ -49,9 +49,8 @@ def test_a_service_keeps_its_old_tasks_where_that_is_safe(text, keys, action):
 
 
 @rows("good, limit", {"a tag": ("good0", 100), "a digest": ("pin0", None)})
-def test_ecs_must_not_resolve_a_tag_anew_for_a_hold(good, limit):
-    held = record(good=good, held_at=("new1",))
-    assert sent_back(f"{good} > new1", held).no_newer_than == limit
+def test_ecs_must_not_resolve_a_tag_anew(good, limit):
+    assert sent_back(f"{good} > new1", record(good=good)).no_newer_than == limit
 
 
 def test_a_withdrawal_abandons_the_deployment_and_says_why():

@@ -125,7 +125,10 @@ def before_all(observation: Observation, limits: Limits) -> str:
         and known_broken(cluster, observation.services)
         and not current_outage.gone
     ):
-        return f"wait for the new task of {and_list(coming)}; read its log if that takes long"
+        task = f"the new task of {and_list(coming)}"
+        if is_start_overdue(observation):
+            return f"read the log of {task}. If it is broken, deploy a fix in your usual way"
+        return f"wait for {task}; read its log if that takes long"
     if not (broken := _nodes_to_unlock(current_outage, observation)):
         names = and_list(current_outage.mute)
         logs = f"read the logs of {names}, and unlock only the one that is the cause"
@@ -156,7 +159,11 @@ def _nodes_to_unlock(current_outage: Outage, observation: Observation) -> list[s
 
 
 def if_held(observation: Observation, limits: Limits) -> str:
-    """Return what replaces the end of a hold as advice: to go back does not help old nodes."""
+    """Return what replaces the end of a hold as advice: to go back does not help old nodes, nor
+    a service whose way back ECS has given up."""
+    if names := _given_up_services(observation):
+        why = f"ECS starts no task of {and_list(names)} until its next deployment"
+        return f"{LOOK_OUTSIDE}. Then deploy a fix in your usual way: {why}"
     current_outage = outage_of(observation, limits)
     if not current_outage and (
         nodes := [
@@ -171,6 +178,16 @@ def if_held(observation: Observation, limits: Limits) -> str:
         if current_outage and current_outage.of_old_nodes
         else ""
     )
+
+
+def _given_up_services(observation: Observation) -> list[str]:
+    """Return the services in which ECS's circuit breaker has stopped the good version too."""
+    record = observation.record
+    return [
+        service.name
+        for service in observation.services
+        if record and record.is_back(service) and service.why_failed(service.primary.id)
+    ]
 
 
 def _advice_to_replace(node: Node, observation: Observation) -> str:
@@ -337,6 +354,14 @@ def may_end_soon(observation: Observation) -> bool:
         return False
     since = max(record.began, unlock.until if unlock else 0)
     return observation.at - since < _STARTS_SECONDS
+
+
+def is_start_overdue(observation: Observation) -> bool:
+    """Whether new tasks have never answered, and all of them have had the time to."""
+    starting = _starting_services(observation)
+    services = (service for service in observation.services if service.name in starting)
+    created = (task.created for service in services for task in service.current)
+    return observation.at - max(created, default=observation.at) >= _STARTS_SECONDS
 
 
 def _starting_services(observation: Observation) -> list[str]:

@@ -115,7 +115,7 @@ def ways_out_of_hold(data: DeployState, record: Record | None, *, managed: bool)
     may_be_fix = record is not None and record.ended_by is EndedBy.NOTHING
     ways = poll.get("advice" if managed or may_be_fix else "ifHeld") or ways
     if poll.get("failures") and data.error and data.error.name == RollbackFailed.__name__:
-        return f"{LOOK_OUTSIDE}. Then {ways}"
+        return ways if ways.startswith(LOOK_OUTSIDE) else f"{LOOK_OUTSIDE}. Then {ways}"
     return ways
 
 

@@ -49,13 +49,13 @@ def is_hold(gap: Gap) -> bool:
     return gap.code.startswith(_HELD)
 
 
-def gaps_of_hold(observation: Observation) -> Iterator[Gap]:
+def gaps_of_hold(observation: Observation, limits: Limits) -> Iterator[Gap]:
     """Yield a hold, and its locks that run out."""
     if not (record := observation.held) or (
         record.frozen and not observation.frozen
     ):  # that one goes on now
         return
-    ways = record.ways_out()
+    ways = what_to_do(observation, limits)
     expiry = first_expiry(observation.facts.observation)
     cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
     yield Gap(f"{_HELD}{record.id}", f"{cause}. Now {observation.health.rstrip('.')}", ways)

@@ -43,12 +43,9 @@ def send_back(
     )
     if is_unsafe or not (service.fallback and good.is_same(service.fallback)):
         return deploy
-    # ECS may roll back with a new deployment, whose tag may name the bad image. The polls of an
-    # execution would notice that, but a hold has none.
-    must_keep_digest = record.held_at and good.digest_of_tag
-    return replace(
-        abandon, otherwise=deploy, no_newer_than=service.primary.at if must_keep_digest else None
-    )
+    # ECS may roll back with a new deployment, whose tag may name the bad image.
+    limit = service.primary.at if good.digest_of_tag else None
+    return replace(abandon, otherwise=deploy, no_newer_than=limit)
 
 
 def withdrawals(outcome: Outcome) -> list[Abandon]:

@@ -129,7 +129,8 @@ class RollingAws(Aws):
         primary = one is scheduler.primaries[one.group]
         alone = sum(other.group == one.group for other in scheduler.sets) == 1
         done = one is scheduler.completed[one.group] and (alone or not primary)
-        state = "FAILED" if one in scheduler.broken else "COMPLETED" if done else "IN_PROGRESS"
+        failed = one in scheduler.broken or (primary and not done and scheduler.has_tripped(one))
+        state = "FAILED" if failed else "COMPLETED" if done else "IN_PROGRESS"
         return {
             "id": one.id,
             "status": "PRIMARY" if primary else "ACTIVE",

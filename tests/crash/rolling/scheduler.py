@@ -227,6 +227,10 @@ class Scheduler(Service):
         self.deployed(one, "IN_PROGRESS")
         self.sweep()
 
+    def has_tripped(self, one: TaskSet) -> bool:
+        """Whether the circuit breaker starts no more tasks for this deployment."""
+        return self.breaker and self.failed[one] >= BREAKER_FAILURES
+
     def roll_back(self, name: str) -> None:
         """Make the last completed deployment PRIMARY again, as ECS's own rollback does."""
         failed, back = self.primaries[name], self.completed[name]
@@ -345,7 +349,7 @@ class Scheduler(Service):
         self._drop_dead()
         for name, count in self.counts.items():
             primary = self.primaries[name]
-            if self.breaker and self.failed[primary] >= BREAKER_FAILURES:
+            if self.has_tripped(primary):
                 self.roll_back(name)
                 continue
             self._stop_unwanted(name, count)

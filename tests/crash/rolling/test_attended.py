@@ -143,6 +143,9 @@ def test_each_function_may_stop_the_hung_task_that_a_rollback_takes_back(aborted
         ("static,outside", "idle@0 retire@0+10800 secret@0+300#1 asleep@0"),
         ("pool-beside,declared,outside", "late@60 hang@0#3 bad:crashes@60"),
         ("static,outside", "outage:raft@267+1800"),
+        ("pool,declared,outside,lone", "breaker@0 idle@0 secret@330.1+1200 notice@0 pace@0+180"),
+        ("static,outside,one-way", "hang@0#2 bad:joins@53.6 breaker@0"),
+        ("static,outside,tagged,anew", "replace@345.4#4 stop:deploy@345.6#3"),
         ("static,declared,outside", "cut@0#3 flaky@0#63033 chain@0+5 pace@0+60"),
         ("pool,declared,outside,wide", "cut@56.2#1 flaky@0#60313 silenced@399.1+120#1"),
         ("static,outside,one-way", "cut@0#2 bad:voter@0+280"),
@@ -153,6 +156,16 @@ def test_each_function_may_stop_the_hung_task_that_a_rollback_takes_back(aborted
 )
 def test_so_does_an_ordinary_day_that_has_shown_a_defect(engine, faults):
     assert day(engine, faults)[1].wrong == ()
+
+
+@pytest.mark.slow
+def test_a_rollback_that_is_held_without_a_quorum_says_so_and_so_does_its_reminder():
+    world, ran = day(
+        "one-more,outside,forced", "hang@267.8#1 bad:hangs@0+180 chain@0+400 pace@0+180"
+    )
+    texts = [" ".join(text.split()) for _, subject, text in world.aws.messages if "held" in subject]
+    assert (ran.wrong, len(texts)) == ((), 2)
+    assert all("may NOT serve" in text and "top no task" in text for text in texts)
 
 
 @pytest.mark.slow

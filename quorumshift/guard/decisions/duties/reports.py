@@ -124,7 +124,7 @@ def report_gaps(known: Knowledge) -> Plan:
     first = known.notes.first_observation or observation
     codes = {gap.code for gap in gaps_of(first, known.limits)}
     gaps = [gap for gap in gaps_of(observation, known.limits) if gap.code in codes]
-    gaps += gaps_of_hold(observation)
+    gaps += gaps_of_hold(observation, known.limits)
     if known.notes.failed:
         cause = f"A step of the guard has failed: {known.notes.failed[0].rstrip('. ')}"
         expiry = first_expiry(observation.facts.observation)

@@ -8,7 +8,13 @@ from quorumshift.domain.deployment.approval import Pause
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.decisions.advice import WITHOUT_SNAPSHOT, may_end_soon, next_step, outage_of
+from quorumshift.guard.decisions.advice import (
+    WITHOUT_SNAPSHOT,
+    is_start_overdue,
+    may_end_soon,
+    next_step,
+    outage_of,
+)
 from quorumshift.guard.decisions.outage import OUTAGE_SECONDS
 from quorumshift.guard.decisions.rules import place_of
 from quorumshift.guard.decisions.verdict import FROZEN, awaits_spare, is_late, is_loading
@@ -127,6 +133,8 @@ def warn_of_outage(known: Knowledge) -> Plan | None:
     if awaits_new_tasks or not (advice := next_step(observation, known.limits)):
         return None
     key = f"down {outage.waiting if outage else ()}"
+    if is_start_overdue(observation):  # then the advice is another
+        key += " overdue"
     if key != known.notes.outage:  # one observation may have missed the replies
         return Plan(known.with_notes(replace(known.notes, outage=key)))
     down = outage.text(observation.services) if outage else "No quorum answers."
