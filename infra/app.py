@@ -99,7 +99,8 @@ def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
         yield "an ECS service", f"{names.cluster}/{service}", "only one file may describe it"
     yield "names.family", names.family, another
     yield "names.application", names.application, another
-    yield "names.topic", names.topic, another
+    if not configuration.notifications.topic:
+        yield "names.topic", names.topic, another
     if not adopt.cluster:
         remedy = "only one stack can create it: rename one, or set adopt.cluster = true"
         yield "names.cluster", names.cluster, remedy

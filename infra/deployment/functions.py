@@ -28,6 +28,7 @@ from infra.permissions.grants import (
     joined,
     not_by_its_code,
     to_decrypt,
+    to_encrypt_for,
 )
 from infra.permissions.roles import accept, exact_role
 from infra.resources import NetworkResources, TrafficResources
@@ -230,6 +231,8 @@ class Functions(Construct):
             statements.append(not_by_its_code(NETWORK_INTERFACES, *functions))
             if secrets := self._configuration.secrets_of_functions:
                 statements.append(to_decrypt(*map(arns.secret, secrets)))
+        if self._configuration.notifications.topic and "sns:Publish" in actions:
+            statements.append(to_encrypt_for(arns.topic()))
         statements += [one for spec in users for one in self._own_statements(spec)]
         return joined(statements) if users[0].role else statements
 

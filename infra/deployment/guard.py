@@ -119,7 +119,7 @@ class GuardStack(Stack):
             undelivered,
             notifications.topic,
             cleans_up=names.function(RECONCILE),
-        )
+        ).send_all_clears()
         outputs = {
             "Deploy": settings.deploy,
             "Handover": settings.handover,

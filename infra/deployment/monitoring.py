@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
-from aws_cdk import Aws, Duration, RemovalPolicy
+from aws_cdk import Aws, Duration, RemovalPolicy, Stack
 from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_cloudwatch_actions as actions
 from aws_cdk import aws_iam as iam
@@ -64,7 +64,10 @@ def target_metric(
 
 
 class NotificationTopic(Construct):
-    """The SNS ``topic`` to which functions and alarms publish, with its subscriptions."""
+    """The SNS ``topic`` to which functions and alarms publish, with its subscriptions. Nothing is
+    created for a topic of the team's own."""
+
+    topic: sns.ITopic
 
     def __init__(
         self,
@@ -73,6 +76,10 @@ class NotificationTopic(Construct):
         names: Names,
     ) -> None:
         super().__init__(scope, "Notifications")
+        if configuration.notifications.topic:
+            arn = Stack.of(self).format_arn(service="sns", resource=names.topic)
+            self.topic = sns.Topic.from_topic_arn(self, "Topic", arn)
+            return
         self.topic = sns.Topic(
             self,
             "Topic",
@@ -287,6 +294,12 @@ class OperatingAlarms(Construct):
         # only when its state changes.
         unguarded.add_insufficient_data_action(actions.SnsAction(topic))
 
+    def send_all_clears(self) -> None:
+        """Have each alarm publish its return to OK too."""
+        for alarm in self.node.children:
+            if isinstance(alarm, cloudwatch.Alarm):
+                alarm.add_ok_action(actions.SnsAction(self._topic))
+
     def _add(
         self,
         construct: str,
@@ -321,14 +334,18 @@ class Dashboard(Construct):
         self._names, self._arns = names, arns
         words = self._words(has_hooks=traffic is not None)
         executions = _graph("Executions of deploy", self._executions())
-        of_traffic = self._traffic_graphs(traffic) if traffic else []
+        tolerance = _graph(
+            "Nodes that may fail",
+            [self._polled(polled.TOLERANCE, "Minimum", Duration.seconds(EVERY_SECONDS))],
+        )
+        beside = self._traffic_graphs(traffic) if traffic else [tolerance]
         cloudwatch.Dashboard(
             self,
             "Page",
             dashboard_name=names.dashboard(Aws.REGION),
             widgets=[
                 [cloudwatch.TextWidget(markdown=words, width=24, height=3)],
-                [executions, *of_traffic],  # three graphs fill a row
+                [executions, *beside],  # three graphs fill a row
                 [
                     _graph("Raft voters", [self._polled(polled.VOTERS, "Minimum")]),
                     _graph("Leader changes", [self._polled(polled.LEADER_CHANGES, "Sum")]),
@@ -384,13 +401,15 @@ class Dashboard(Construct):
             for end in ("Started", "Succeeded", "Failed", "TimedOut", "Aborted")
         ]
 
-    def _polled(self, metric: str, statistic: str) -> cloudwatch.IMetric:
+    def _polled(
+        self, metric: str, statistic: str, period: Duration = _PERIOD
+    ) -> cloudwatch.IMetric:
         return cloudwatch.Metric(
             namespace=polled.NAMESPACE,
             metric_name=metric,
             dimensions_map={polled.DIMENSION: self._names.store},
             statistic=statistic,
-            period=_PERIOD,
+            period=period,
         )
 
 

@@ -369,6 +369,17 @@ def to_decrypt(*secrets: str) -> dict[str, Any]:
     }
 
 
+def to_encrypt_for(topic: str) -> dict[str, Any]:
+    """A statement for publishing to the team's topic (ARN) if that has a key, which the
+    configuration does not name."""
+    return {
+        "Effect": "Allow",
+        "Action": ["kms:Decrypt", "kms:GenerateDataKey*"],
+        "Resource": "*",
+        "Condition": {"StringEquals": {"kms:EncryptionContext:aws:sns:topicArn": topic}},
+    }
+
+
 def allow(action: str, *resources: str) -> dict[str, Any]:
     """A statement that allows one action."""
     return {"Effect": "Allow", "Action": action, "Resource": _one_or_all(resources)}

@@ -294,7 +294,7 @@ def _network(seen: RunningService) -> Iterator[str]:
         yield "adopt.tasks_security_group: the tasks have several; this is the first one"
     if len(seen.balancer_groups) > 1:
         yield "adopt.load_balancer_security_group: it has several; this is the first one"
-    if seen.public_ip:
+    if seen.public_ip and not seen.asks_only_ecs:
         yield (
             "adopt.private_subnets: the tasks have public addresses, and functions get none; name "
             "subnets with a way out through NAT"

@@ -357,6 +357,12 @@ class RunningService:
         return {key.removeprefix("raft."): usual[key] for key in usual if key.startswith("raft.")}
 
     @property
+    def asks_only_ecs(self) -> bool:
+        """Whether its preset has no request, so that no function needs to be in its VPC."""
+        declared = self.raft_keys[registry.ANY_SERVER] if self.preset else {}
+        return bool(declared) and {*declared} <= {"server", "ready_container", "spare_container"}
+
+    @property
     def dialect(self) -> str:
         """The value for ``raft.dialect``. With blue/green, an unknown server is the team's own."""
         return self.server_kind or registry.OWN_RAFT

@@ -122,7 +122,8 @@ class Configuration:
     @property
     def names(self) -> Names:
         """The names of everything that belongs to the service."""
-        return Names(self.service.name, **asdict(self.given_names))
+        topic = self.notifications.topic or self.given_names.topic
+        return Names(self.service.name, **asdict(self.given_names) | {"topic": topic})
 
     @property
     def peers_name(self) -> str:

@@ -209,6 +209,12 @@ class Notifications:
     """Whether an alarm sends a message of its own."""
     slack_secret: str = key("", **OPTIONAL_SECRET)
     """Holds the URL of an incoming webhook."""
+    topic: str = keyword(
+        "",
+        pattern="|[A-Za-z0-9_-]{1,100}",
+        allowed="the name of a standard SNS topic, not its ARN, or empty",
+    )
+    """A topic that you already have in this account and region; empty: the guard creates one."""
 
 
 @dataclass(frozen=True, slots=True)

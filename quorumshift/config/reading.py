@@ -102,6 +102,8 @@ def as_stored(configuration: Configuration) -> str:
     tables = _tables(configuration)
     del tables["rehearsal"], tables["database"]["ca_file"]
     del tables["names"]["by_region"]  # 0.4.0 would refuse it; the functions' variables have it
+    if not configuration.notifications.topic:
+        del tables["notifications"]["topic"]  # 0.4.0 would refuse it
     return json.dumps({KEY: FORMAT, **tables}, separators=(",", ":"))
 
 

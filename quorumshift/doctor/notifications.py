@@ -16,6 +16,7 @@ class Topic:
 
     confirmed: int
     pending: int
+    key: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,10 +37,10 @@ def read_topic(aws: Aws) -> Topic:
     """Count the topic's subscriptions. One without an ARN was not confirmed yet (Amazon SNS API
     Reference, "ListSubscriptionsByTopic")."""
     sns, arn = aws("sns"), aws[read_identity].required.arn_of("sns", aws.expected.names.topic)
-    sns.get_topic_attributes(TopicArn=arn)
+    key = sns.get_topic_attributes(TopicArn=arn).get("Attributes", {}).get("KmsMasterKeyId", "")
     found = every(sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn)
     confirmed = [str(one["SubscriptionArn"]).startswith("arn:") for one in found]
-    return Topic(confirmed.count(True), confirmed.count(False))
+    return Topic(confirmed.count(True), confirmed.count(False), key)
 
 
 @query("scheduler:GetSchedule", absent=["ResourceNotFoundException"])
@@ -58,11 +59,19 @@ def check_notifications(
 ) -> None:
     """Check that the topic has a confirmed subscription."""
     missing = f"there is no {expected.names.topic}"
-    topic = checks.value(facts[read_topic], "topic", missing, REDEPLOY, pending.deployment)
+    if expected.configuration.notifications.topic:
+        fix = "create it in this account and region, or correct notifications.topic"
+        topic = checks.value(facts[read_topic], "topic", missing, fix)
+    else:
+        topic = checks.value(facts[read_topic], "topic", missing, REDEPLOY, pending.deployment)
     if topic is None:
         checks.skip(because("the topic is not known"), "subscriptions")
         return
-    checks.ok("topic", expected.names.topic)
+    if topic.key.endswith("alias/aws/sns"):
+        seen = f"{expected.names.topic} has AWS's key for SNS, so no alarm can publish to it"
+        checks.fail("topic", seen, "give it a key that cloudwatch.amazonaws.com may use")
+    else:
+        checks.ok("topic", expected.names.topic)
     name, seen = "subscriptions", f"{topic.confirmed} confirmed, {topic.pending} pending"
     email = expected.configuration.notifications.email
     if topic.confirmed or topic.pending or email:

@@ -13,7 +13,7 @@ from quorumshift.config.settings import evidence_group, guard_table
 from quorumshift.install.arns import GuardArns
 from quorumshift.install.key import MANAGE
 from quorumshift.install.lookups import LookedUp
-from quorumshift.names import KEEP, RECONCILE
+from quorumshift.names import KEEP, RECONCILE, Names
 from quorumshift.states import OBSERVE
 
 Json = dict[str, Any]
@@ -57,7 +57,9 @@ class Policies:
         """Return what the stack's named resources need."""
         names, arns = self._names, self._arns
         logs = [group + end for group in arns.log_groups() for end in (":*", "")]
-        topic = arns.of("sns", "{}", names.topic, f"{names.topic}:*")
+        # Never the team's topic. The update that changes to it must still delete ours.
+        own = Names(names.root, topic=self.configuration.given_names.topic).topic
+        topic = arns.of("sns", "{}", own, f"{own}:*")
         return [
             Creation("iam:CreateRole", "iam:*Role*", arns.roles()),
             Creation("lambda:CreateFunction", "lambda:*", arns.functions() + arns.versions()),

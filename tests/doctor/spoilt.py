@@ -393,6 +393,11 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "restore-secret",
     ),
     "no topic": ({"topic": Fact()}, {"notifications/topic"}, "app-deployments"),
+    "no alarm can publish": (
+        {"topic": Fact(Topic(1, 0, "alias/aws/sns"))},
+        {"notifications/topic"},
+        "cloudwatch.amazonaws.com",
+    ),
     "nobody confirmed": (
         {"topic": Fact(Topic(0, 1))},
         {"notifications/subscriptions"},

@@ -269,3 +269,26 @@ def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_ba
     assert "created-service:RollingServiceName" in json.dumps(
         stacks(assembly)["created-deployment"]
     )
+
+
+def test_each_alarm_sends_its_all_clear_where_it_sends_the_alarm():
+    alarms = guard().of("AWS::CloudWatch::Alarm").values()
+    assert {alarm["OKActions"] == alarm["AlarmActions"] for alarm in alarms} == {True}
+
+
+def test_the_topic_of_the_team_gets_all_messages_and_is_not_changed():
+    keys = {
+        "notifications.topic": "platform-alerts",
+        "notifications.email": "",
+        "notifications.slack_secret": "",
+    }
+    template = guard(GUARDS_NINE | keys)
+    arn = "arn:aws:sns:us-east-1:123456789012:platform-alerts"
+    assert not {one["Type"].split("::")[1] for one in template.resources.values()} & {"SNS", "KMS"}
+    alarms = template.of("AWS::CloudWatch::Alarm").values()
+    assert {template.text(alarm["AlarmActions"][0]) for alarm in alarms} == {arn}
+    assert arn in as_text(template, functions(template)["keep"]["Environment"])
+    assert granted(template, "keep")["sns:Publish"] == [arn]
+    for policy in (as_text(template, role["Policies"]) for role in template.of(ROLE).values()):
+        assert ("sns:Publish" in policy) == (f'aws:sns:topicArn":"{arn}"' in policy)
+        assert len(policy) <= 10_240

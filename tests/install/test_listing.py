@@ -12,7 +12,7 @@ from quorumshift.adapters.aws.guards import InstalledGuard
 from quorumshift.adopt.unguarded import find_unguarded
 from quorumshift.cli.listing import rows_of
 from quorumshift.domain.overview import Unguarded
-from tests.adapters.aws.api import Api
+from tests.adapters.aws.api import Api, refusal
 from tests.crash.faults import Fault
 from tests.crash.recording import Invocation
 from tests.crash.rolling.world import HANG
@@ -55,6 +55,27 @@ def test_each_phase_is_shown(tmp_path, shape):
         assert shown(at)[3] == "held"
         at.run(0, "stop --no-wait")
         assert shown(at)[3] == "rolling back"
+
+
+def test_list_status_and_the_newest_message_agree_on_an_outage(tmp_path):
+    with terminal("static,outside", tmp_path) as at:
+        at.wait(700)
+        at.world.deeds.do(Fault(HANG, 0, which=2))
+        at.wait(700)
+        (row,) = rows(at)
+        status = at.json(0, "status")
+        assert (row.quorum, status["quorum"], row.reported) == (False, False, ("outage",))
+        assert f"it has no quorum. Next: {status['next']}" in at.message("")
+        at.world.watcher.wrong.clear()
+
+
+def test_a_deleted_table_is_named_unless_the_guard_is_older(tmp_path):
+    with terminal("static,outside", tmp_path) as at:
+        at.world.aws.operations["dynamodb"]["get_item"] = mock.Mock(
+            side_effect=refusal("ResourceNotFoundException")
+        )
+        old, new = rows(at, InstalledGuard("sample", at.world.settings.environment(), "0.4.0"))
+        assert (old.trouble, new.trouble.startswith("The guard's table is gone")) == ("", True)
 
 
 def test_a_lost_quorum_an_unlock_and_a_broken_guard_are_shown(tmp_path):

@@ -370,6 +370,17 @@ def test_a_record_is_handed_over_in_the_function_s_own_name(
     assert mine == ["lambda:InvokeFunction"]
 
 
+def test_a_record_for_a_deleted_queue_is_dropped(world: World, functions: Functions) -> None:
+    name, client = functions(SOURCE, "refuse")["refuse"], world.client("lambda")
+    client.put_function_event_invoke_config(
+        FunctionName=name,
+        MaximumRetryAttempts=0,
+        DestinationConfig={"OnFailure": {"Destination": "arn:aws:sqs:us-east-1:123456789012:gone"}},
+    )
+    client.invoke(FunctionName=name, InvocationType="Event", Payload=b"{}")
+    waited_for(world, "lambda", lambda event: f"{name}: its record did not reach" in event.text)
+
+
 def _log_or_nothing(world: World, name: str) -> list[str]:
     groups = world.client("logs").describe_log_groups(logGroupNamePrefix=f"/aws/lambda/{name}")
     return log(world, name) if groups["logGroups"] else []

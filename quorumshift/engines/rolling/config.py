@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from quorumshift.config import adopt
 from quorumshift.config.keys import STATIC, Layout, OwnKeys, keys_of
 from quorumshift.domain.handover.lock_record import MOST_MINUTES
+from quorumshift.names import Names
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -50,6 +51,11 @@ _UNUSED = {
     "CodeDeploy is not used": "names.application names.deployment_group",
 }
 """Why some keys have no effect → these keys."""
+_UNUSED_WITH_TOPIC = {
+    "the guard creates no topic, and adds no subscriber to yours": (
+        "names.topic notifications.email notifications.slack_secret"
+    ),
+}
 _UNUSED_IF_STATIC = {
     "the members are never changed": "raft.voters raft.max_learners",
     "the launcher and the bootstrap give each task a new id": "raft.launcher raft.bootstrap_port",
@@ -64,6 +70,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     _refuse_unused(configuration, origin, _UNUSED, _WITH_ENGINE)
     _check_deployment(configuration, origin)
     _check_cluster(configuration, origin)
+    _check_topic(configuration, origin)
     adopt.check_without_balancer(configuration, origin)
     if configuration.deployment.observe_only:
         if not configuration.adopt.service:
@@ -108,6 +115,16 @@ def _check_deployment(configuration: Configuration, origin: Origin) -> None:
             origin.refuse(f"checks[{number}].holds", f"cannot be used {_WITH_ENGINE}: {why}")
 
 
+def _check_topic(configuration: Configuration, origin: Origin) -> None:
+    if topic := configuration.notifications.topic:
+        _refuse_unused(configuration, origin, _UNUSED_WITH_TOPIC, "with notifications.topic")
+    if topic == Names(configuration.service.name).topic:
+        origin.refuse(
+            "notifications.topic",
+            "names the guard's own topic, which an update would then delete; remove the key",
+        )
+
+
 def _check_cluster(configuration: Configuration, origin: Origin) -> None:
     services, named = configuration.cluster.services, configuration.given_names.service
     if services and not configuration.adopt.service:
@@ -148,6 +165,7 @@ KEYS = OwnKeys(
         "cluster.other_containers": "only it deploys one service for each node",
         "adopt.other_roles": "only it deploys one service for each node",
         "adopt.other_security_groups": "only it deploys one service for each node",
+        "notifications.topic": "only its messages say which guard sends them",
         "names.by_guard": "only it has a guard",
         "environment.cloudformation_role": "only it is installed by `quorumshift install`",
         "environment.upload_key": "only it is installed by `quorumshift install`",

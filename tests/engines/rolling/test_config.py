@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 
 import pytest
 
 from quorumshift import registry
 from quorumshift.config import checked, load
+from quorumshift.config.reading import as_stored, from_stored
+from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import refusal
 from tests.servers.http.admin_api import EXAMPLES
 
@@ -101,3 +104,23 @@ def test_a_kind_that_can_only_be_read_needs_static_membership(file, monkeypatch)
     monkeypatch.setattr(kind, "full_capabilities", replace(kind.full_capabilities, removal=False))
     assert load(file, PER_NODE).membership == "static"
     assert 'raft.dialect "etcd" can only be read' in refusal(file)
+
+
+@pytest.mark.parametrize(
+    ("keys", "said"),
+    [
+        ({"notifications.topic": "arn:aws:sns:us-east-1:111122223333:alerts"}, "not its ARN"),
+        ({"notifications.topic": "alerts.fifo"}, "a standard SNS topic"),
+        ({"notifications.topic": "ledger-deployments"}, "the guard's own topic"),
+        ({"notifications.email": "ada@example.com"}, "adds no subscriber"),
+    ],
+)
+def test_a_topic_of_the_team_is_refused(file, keys, said):
+    with pytest.raises(InvalidConfiguration, match=said):
+        load(file, {"notifications.topic": "alerts"} | keys)
+
+
+def test_the_topic_of_the_team_is_stored_only_if_there_is_one(file):
+    assert "topic" not in json.loads(as_stored(load(file)))["notifications"]
+    stored = as_stored(load(file, {"notifications.topic": "alerts"}))
+    assert from_stored(stored, "stack").names.topic == "alerts"

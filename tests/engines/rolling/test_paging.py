@@ -120,6 +120,16 @@ def test_after_a_late_failure_the_advice_has_its_reason_until_the_all_clear(clus
     assert at.json(0, "status")["next"] == "nothing"
 
 
+def test_a_node_that_is_replaced_during_the_watch_has_not_failed(cluster):
+    at = cluster("double")
+    at.run(0, DEPLOY)
+    at.run(0, f"replace {at.world.service.staying[0].address} --yes --no-wait")
+    for _ in range(8):
+        at.wait(90)
+        assert not re.search("rollback|replace", at.json(0, "status")["next"])
+    assert troubles(at) == []
+
+
 def test_a_deleted_table_is_named_with_a_command_that_mends_it(cluster):
     at = cluster("static,outside")
     at.wait(700)

@@ -85,6 +85,16 @@ def test_a_server_is_known_by_its_signs_and_a_guess_fails_doctor(file, signs, se
     assert ("Raft/guess" in failed(account.doctor(file))) == guessed
 
 
+@pytest.mark.parametrize("container", [{}, {"healthCheck": {"command": ["CMD", "check"]}}])
+def test_a_nat_is_asked_for_only_if_a_function_calls_the_nodes(file, container):
+    account = one_service(ports=(7000, 7001), **container)
+    account.services["db"]["networkConfiguration"]["awsvpcConfiguration"]["assignPublicIp"] = (
+        "ENABLED"
+    )
+    _, said = account.init(file, "main/db")
+    assert ("NAT" in said + file.read_text()) == load(file).reaches_nodes == (not container)
+
+
 def test_an_unknown_server_is_asked_by_its_own_health_check(file):
     account = one_service(ports=(7000, 7001), healthCheck={"command": ["CMD", "check"]})
     account.init(file, "main/db")

@@ -116,16 +116,20 @@ class AsyncQueue:
             self._world.events.say("error", f"{why}; its record is not delivered")
             return
         self._calls.add(service, operation, function, "")
-        if service == "sqs":
-            send(destination, json.dumps(record))
-            return
-        if ":function:" not in destination:
+        if service != "sqs" and ":function:" not in destination:
             said = f"the destination {destination} is not known here: not delivered"
             self._world.events.say("error", said)
             return
-        self._world.client("lambda").invoke(
-            FunctionName=destination, InvocationType="Event", Payload=json.dumps(record)
-        )
+        try:
+            if service == "sqs":
+                send(destination, json.dumps(record))
+            else:
+                self._world.client("lambda").invoke(
+                    FunctionName=destination, InvocationType="Event", Payload=json.dumps(record)
+                )
+        except Exception as error:  # noqa: BLE001 # its stack may be deleted; Lambda only counts that
+            said = f"{function}: its record did not reach {destination}: {error}"
+            self._world.events.say("lambda", said, function=function)
 
 
 def _record(

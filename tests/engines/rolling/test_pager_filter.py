@@ -1,0 +1,82 @@
+"""The manual's filters and the guard's messages, on moto's SNS and DynamoDB."""
+
+import json
+import re
+import shlex
+import uuid
+
+import pytest
+
+from quorumshift.adapters.aws.sns import SnsNotifier
+from quorumshift.adapters.aws.table import DynamoTable, NoTable
+from quorumshift.config.settings import guard_table
+from quorumshift.guard.aws.alerts import gap_of_error, open_troubles, send
+from quorumshift.guard.model.alerts import KINDS, OTHER
+from quorumshift.guard.model.notifications import Publish
+from quorumshift.names import Names
+from tests.engines.rolling.test_store import client, store
+from tests.pages.blocks import ROOT
+from tests.sample import SETTINGS
+
+__all__ = ["client", "store"]
+SICK, WELL = "shop: the Raft cluster is not healthy", "shop: the Raft cluster is healthy again"
+
+
+def subscribed(client, topic, attributes):
+    """Subscribe a queue in place of a pager. Returns a function that lists its subjects."""
+    sqs = client("sqs")
+    url = sqs.create_queue(QueueName=uuid.uuid4().hex)["QueueUrl"]
+    arn = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["All"])["Attributes"]["QueueArn"]
+    client("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=arn, Attributes=attributes)
+
+    def subjects():
+        received = sqs.receive_message(QueueUrl=url, MaxNumberOfMessages=10)["Messages"]
+        return [json.loads(message["Body"])["Subject"] for message in received]
+
+    return subjects
+
+
+def test_the_filters_pass_only_what_is_urgent_and_its_all_clear(client, store):
+    store.create_table()
+    sns = client("sns")
+    topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
+    filters = re.findall(r"--attributes '(.+)'", (ROOT / "docs" / "install.md").read_text())
+    pages, alarms = (subscribed(client, topic, json.loads(text)) for text in filters)
+    mild = [(SICK, True), (WELL, False), ("shop: started", False), ("shop: rolled back", False)]
+    worsening = [(SICK, True), (SICK, False), (SICK, True), (WELL, False)]
+    for subject, can_wait in mild + worsening:
+        send(Publish(subject, "Text.", can_wait=can_wait), "shop", SnsNotifier(sns, topic), store())
+    for name in (Names("shop").unguarded, "shop-deploy-failed"):
+        for state in ("ALARM", "OK"):
+            body = json.dumps({"AlarmName": name, "NewStateValue": state})
+            sns.publish(TopicArn=topic, Subject=f"{state}: {name}", Message=body)
+    assert (pages(), open_troubles(store())) == ([SICK, WELL], ())
+    assert alarms() == ["ALARM: shop-unguarded", "OK: shop-unguarded"]
+
+
+def test_the_manual_has_each_event_with_its_severity():
+    page = (ROOT / "docs" / "reference" / "monitoring.md").read_text()
+    rows = re.findall(r"(?m)^\| (.+?) \| (critical|warning|info) \|", page)
+    listed = {(name.strip("`"), severity) for names, severity in rows for name in names.split(", ")}
+    assert listed == {(kind.event, kind.severity) for kind in (*KINDS, OTHER)}
+
+
+def test_the_advised_options_create_a_table_that_the_guard_can_use(client):
+    dynamodb = client("dynamodb")
+    table = DynamoTable(dynamodb, guard_table(SETTINGS.store))
+    with pytest.raises(NoTable) as raised:
+        table.get("state")
+    words = shlex.split(gap_of_error(raised.value, SETTINGS).fix.split("`")[1])[3:]
+    options = dict(zip(words[::2], words[1::2], strict=True))
+
+    def shorthand(option):
+        return [dict(pair.split("=") for pair in options[option].split(","))]
+
+    dynamodb.create_table(
+        TableName=options["--table-name"],
+        AttributeDefinitions=shorthand("--attribute-definitions"),
+        KeySchema=shorthand("--key-schema"),
+        BillingMode=options["--billing-mode"],
+    )
+    assert table.put("state", "{}", over=0)
+    dynamodb.delete_table(TableName=table.name)
