@@ -168,6 +168,12 @@ IN_A_COMPANY = {
 }
 _DECLARED = {"raft.dialect": "declared", "raft.http": {}, "raft.without": []}
 READY_BY_HTTP = {**_DECLARED, "raft.declared.ready": "/ready"}
+TEAM_TOPIC = {
+    **GUARDS_NINE,
+    "notifications.topic": "platform-alerts",
+    "notifications.email": "",
+    "notifications.slack_secret": "",
+}
 READY_BY_ECS = {**_DECLARED, "raft.declared.ready_container": "probe"}
 CREATED_ROLLING = {
     "service.name": "created",
@@ -217,6 +223,7 @@ def _described() -> list[Described]:
         *((ROLLING, changed) for changed in ({}, GUARDS_NINE, GUARDS_ONE)),
         *((ROLLING, changed) for changed in (READY_BY_HTTP, READY_BY_ECS)),
         *((ROLLING, changed) for changed in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
+        (ROLLING, TEAM_TOPIC),
         (SMALLEST, CREATED_ROLLING),
     ]
 

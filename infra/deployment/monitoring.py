@@ -67,8 +67,6 @@ class NotificationTopic(Construct):
     """The SNS ``topic`` to which functions and alarms publish, with its subscriptions. Nothing is
     created for a topic of the team's own."""
 
-    topic: sns.ITopic
-
     def __init__(
         self,
         scope: Construct,

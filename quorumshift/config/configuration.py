@@ -122,8 +122,9 @@ class Configuration:
     @property
     def names(self) -> Names:
         """The names of everything that belongs to the service."""
-        topic = self.notifications.topic or self.given_names.topic
-        return Names(self.service.name, **asdict(self.given_names) | {"topic": topic})
+        given = asdict(self.given_names)
+        given["topic"] = self.notifications.topic or given["topic"]
+        return Names(self.service.name, **given)
 
     @property
     def peers_name(self) -> str:

@@ -17,6 +17,7 @@ from tests.synthesized import (
     GUARDS_ONE,
     ROLLING,
     SMALLEST,
+    TEAM_TOPIC,
     synthesized,
 )
 
@@ -277,12 +278,7 @@ def test_each_alarm_sends_its_all_clear_where_it_sends_the_alarm():
 
 
 def test_the_topic_of_the_team_gets_all_messages_and_is_not_changed():
-    keys = {
-        "notifications.topic": "platform-alerts",
-        "notifications.email": "",
-        "notifications.slack_secret": "",
-    }
-    template = guard(GUARDS_NINE | keys)
+    template = guard(TEAM_TOPIC)
     arn = "arn:aws:sns:us-east-1:123456789012:platform-alerts"
     assert not {one["Type"].split("::")[1] for one in template.resources.values()} & {"SNS", "KMS"}
     alarms = template.of("AWS::CloudWatch::Alarm").values()
