@@ -83,6 +83,7 @@ EXAMPLES = {
     r"checks\.function": (["smoke", "smoke:live", FUNCTION], [SECRET]),
     r"checks\.holds": (["green.time < 1.2 * blue.time"], ["a <\nb", "a" * 301]),
     r"alarms\.own": (["Orders: too slow"], ["", "a" * 256]),
+    r"notifications\.topic": (["platform-alerts"], ["alerts.fifo", "arn:aws:sns:a:1:alerts"]),
     r".*email": (["ops@example.com"], ["ops"]),
     r"images\.allow": (["ghcr.io/owner/name", "localhost:5000/*"], ["nginx", "library/nginx"]),
     r"build\.repository": (["https://github.com/shop/orders"], ["shop/orders"]),

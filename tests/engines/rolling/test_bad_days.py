@@ -282,7 +282,8 @@ def test_a_hold_is_rolled_back_before_ecs_lets_its_locks_run_out(cluster, shape)
     for _ in range(2):
         at.wait(3 * HOUR)
     assert "was held, and is rolled back now: ECS does not renew" in at.message("cleaned up")
-    assert {*subjects(at)[-3:]} == {"restored", "the hold has ended", "the guard works again"}
+    assert subjects(at)[-2:] == ["restored", "the guard works again"]
+    assert subjects(at).count("the hold has ended") == 1
     assert at.revisions() == OLD
 
 
