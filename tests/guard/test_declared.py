@@ -223,9 +223,12 @@ def test_a_service_of_several_counts_as_so_many_nodes():
 @pytest.mark.parametrize(
     ("keys", "volumes", "said"),
     [
-        (ALL_NO, "s0 s1 s2 s3 s4", "`quorumshift unlock s0 s1 s2 s3 s4`"),
+        (ALL_NO, "s0 s1 s2 s3 s4", "`quorumshift unlock s0`"),
+        (ALL_NO, "s0 s1 s2 s3 s4", "let its successor start"),
+        ({**ALL_NO, "n1": DOWN, "n2": DOWN}, "s0 s1 s2 s3 s4", "`quorumshift unlock s1 s2`"),
+        ({"n1": NO, "n2": NO, "n3": NO}, "s0 s1 s2 s3 s4", "`quorumshift unlock s1`"),
         (ALL_NO, "s0", "stop no task, because the data end with the tasks"),
-        ({"n1": NO, "n2": NO}, "", "`quorumshift unlock s1 s2`"),
+        ({"n1": NO, "n2": NO}, "", "`quorumshift unlock s1`"),
         ({**ALL_NO, "n1": DOWN, "n2": DOWN}, "", "`quorumshift unlock s1 s2`"),
         ({"n1": NO, "n2": NO, "n3": NO}, "", "stop no task"),
         ({**ALL_NO, "n0": DEAD, "n1": DOWN, "n2": DOWN}, "", "stop no task"),
@@ -237,7 +240,7 @@ def test_a_service_of_several_counts_as_so_many_nodes():
         ),
     ],
 )
-def test_without_a_volume_only_a_minority_that_is_known_to_be_broken_is_unlocked(
+def test_no_advised_unlock_takes_two_nodes_that_answer_or_the_data_of_a_majority(
     keys, volumes, said
 ):
     def stored(service):
@@ -364,3 +367,20 @@ def test_the_rules_choice_goes_before_a_rescue():
     text, memory = "good0 | new1 > good2 | new1:sick > good2", {"down_since": 900.0}
     found = decided(text, turned(), memory=memory, n1=DOWN, n2=DOWN, **CLUSTER)
     assert test_decision.step(found) == "release n1"
+
+
+@pytest.mark.parametrize(
+    ("keys", "since", "advises"),
+    [
+        ({"n2": STARTS}, 500, True),
+        ({"n2": STARTS}, 499, False),
+        ({"n2": UNLOCKED}, 500, False),
+        ({"n2": DOWN | UNLOCKED}, 500, False),
+        ({"n1": STARTS, "n2": NO}, 500, False),
+    ],
+    ids=["in vain", "of an earlier deployment", "it helped", "no answer yet", "not stopped yet"],
+)
+def test_the_next_unlock_is_advised_only_when_the_last_one_has_not_helped(keys, since, advises):
+    seen = observation(ONE, three(began=500), desired=1, **CLUSTER | {"n0": NO, "n1": NO} | keys)
+    seen = replace(seen, state=replace(seen.state, unlock=Unlock(since, 600, {})))
+    assert ("`quorumshift unlock s0`" in next_step(seen, STATIC)) is advises

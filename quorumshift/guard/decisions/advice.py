@@ -116,6 +116,11 @@ def before_all(observation: Observation, limits: Limits) -> str:
         return _advice_to_recover(lost, limits)
     if limits.managed and is_down(observation, limits):
         return _BLIND
+    if name := _next_guess(observation):
+        return (
+            "no node is ready since the unlock; read the log of the new task, and if it only waits "
+            f"for the others, run `quorumshift unlock {name}`"
+        )
     if not (current_outage and current_outage.waiting):
         return if_held(observation, limits) if on_hold(observation) else ""
     if _outlasts_rollback(current_outage, observation):
@@ -133,19 +138,50 @@ def before_all(observation: Observation, limits: Limits) -> str:
         names = and_list(current_outage.mute)
         logs = f"read the logs of {names}, and unlock only the one that is the cause"
         return f"stop no task, because the data end with the tasks; {logs}"
+    rest = ". The others may be sound, so let its successor start before you unlock another"
+    is_one_of_several = len(broken) == 1 < len(current_outage.waiting)
     return (
         f"if the deployment that waits is the fix, run `quorumshift unlock "
-        f"{' '.join(broken)}`; it shows what may be lost, and asks"
+        f"{' '.join(broken)}`; it shows what may be lost, and asks{rest * is_one_of_several}"
     )
+
+
+def _next_guess(observation: Observation) -> str:
+    """Return the declared node to unlock after an unlock that has not helped; empty: none. The
+    others' no looks like an echo of the successor's start, but it may be older than that."""
+    cluster = observation.facts.observation
+    unlock = observation.state.unlock
+    record = observation.record
+    if not (unlock and record and _judged_services(observation) and unlock.since >= record.began):
+        return ""
+    has_started = (
+        all(node.report for node in cluster.nodes) and len(cluster.nodes) >= cluster.desired
+    )
+    if not (is_echo(cluster) and has_started) or observation.facts.health.healthy:
+        return ""
+    lasting = {service.name for service in observation.services if service.version.keeps_data}
+    outdated = {
+        task
+        for service in observation.tasks
+        if service.name in lasting
+        for task in service.outdated
+    }
+    due = [node for node in cluster.nodes if node.task in outdated]
+    if not due or not all(is_ours(node, cluster.at) for node in due):
+        return ""  # the unlocked task has yet to stop
+    return min(_node_name(node, observation) for node in due)
 
 
 def _nodes_to_unlock(current_outage: Outage, observation: Observation) -> list[str]:
     """Return the names of the nodes that the operator may unlock. Without a volume, an unlock gives
     up a declared node's data. So a majority must stay, and if no node is ready, a no is no reason:
-    it may be about another one. While no node answers, that holds for every server."""
+    it may be about another one. While no node answers, that holds for every server.
+
+    A declared node that answers may be sound, and only its check wrong. So at most one such is
+    named, and only after those that are unreachable."""
     cluster = observation.facts.observation
     keeps_data = all(service.version.keeps_data for service in observation.services)
-    if keeps_data or (not cluster.declared and any(node.report for node in cluster.nodes)):
+    if not cluster.declared and (keeps_data or any(node.report for node in cluster.nodes)):
         return [*current_outage.waiting]
     answering = {
         _node_name(node, observation) for node in cluster.nodes if node.task and node.report
@@ -153,9 +189,11 @@ def _nodes_to_unlock(current_outage: Outage, observation: Observation) -> list[s
     going = [
         name
         for name in current_outage.waiting
-        if observation.facts.health.healthy or name not in answering
+        if keeps_data or observation.facts.health.healthy or name not in answering
     ]
-    return going if len(answering - {*going}) >= quorum(cluster.desired) else []
+    if not keeps_data and len(answering - {*going}) < quorum(cluster.desired):
+        return []
+    return [name for name in going if name not in answering] or going[:1]
 
 
 def if_held(observation: Observation, limits: Limits) -> str:
