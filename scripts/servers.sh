@@ -13,18 +13,18 @@ fail() {
     exit 1
 }
 
-from_conda() { # NAME VERSION..., the oldest first; $beside: one more package
-    local name=$1 version installer
+from_conda() { # NAME VERSION..., the oldest first; $beside: one more package; $program: if not NAME
+    local name=$1 program=${program:-$1} version installer
     shift
     for version in "$@"; do
-        [ -x "$folder/$name-$version/bin/$name" ] && continue
+        [ -x "$folder/$name-$version/bin/$program" ] && continue
         installer=$(command -v micromamba || command -v conda) ||
             fail "$name comes from conda-forge; put micromamba or conda on the PATH."
         echo "quorumshift: fetching $name $version"
         "$installer" create --quiet --yes --prefix "$folder/$name-$version" \
             --override-channels --channel conda-forge "$name=$version" ${beside:+"$beside"}
     done
-    ln -sf "../$name-$version/bin/$name" "$folder/bin/$name"
+    ln -sf "../$name-$version/bin/$program" "$folder/bin/$program"
 }
 
 from_pypi() { # NAME VERSION EXTRAS
@@ -33,6 +33,17 @@ from_pypi() { # NAME VERSION EXTRAS
         echo "quorumshift: fetching $1 $2"
         python3 -m venv "$home"
         "$home/bin/pip" install --quiet --disable-pip-version-check "$1[$3]==$2"
+    fi
+    ln -sf "../$1-$2/bin/$1" "$folder/bin/$1"
+}
+
+from_npm() { # NAME VERSION
+    local home=$folder/$1-$2
+    if [ ! -x "$home/bin/$1" ]; then
+        command -v npm >/dev/null || with_apt npm
+        echo "quorumshift: fetching $1 $2"
+        npm install --global --prefix "$home" --ignore-scripts --no-audit --no-fund \
+            --no-update-notifier --loglevel error "$1@$2"
     fi
     ln -sf "../$1-$2/bin/$1" "$folder/bin/$1"
 }
@@ -76,7 +87,7 @@ with_apt() { # PACKAGE
     DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "$1" >/dev/null
 }
 
-[ $# -gt 0 ] || set -- zookeeper nats consul nomad vault rabbitmq opensearch patroni
+[ $# -gt 0 ] || set -- zookeeper nats consul nomad vault rabbitmq opensearch patroni valkey mongodb
 for wanted in "$@"; do
     case $wanted in
     zookeeper)
@@ -93,6 +104,14 @@ for wanted in "$@"; do
         from_conda opensearch 3.5.0
         ;;
     patroni) from_pypi patroni 4.1.5 etcd3,psycopg3 ;;
+    valkey)
+        from_conda valkey-server 9.0.3 9.1.0
+        from_conda redis-server 7.4.7 8.8.0
+        ;;
+    mongodb)
+        program=mongod from_conda mongodb 8.3.7
+        from_npm mongosh 2.12.0 # its makers' images have this shell, and conda-forge has not
+        ;;
     opentofu) scripts/tofu.sh ;;
     chromium) command -v chromium google-chrome >/dev/null || with_apt chromium ;;
     *) fail "scripts/servers.sh cannot install $wanted; add it there." ;;

@@ -30,6 +30,8 @@ jobs:
           - rabbitmq
           - opensearch
           - patroni
+          - valkey
+          - mongodb
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     # scripts/servers.sh needs Debian and conda, and a rehearsal needs user namespaces.

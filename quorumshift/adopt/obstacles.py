@@ -15,6 +15,8 @@ from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import OWN_ALARMS
 from quorumshift.config.load_balancer import passes_success, passes_success_only
 from quorumshift.config.service import MOST_NODES, looks_secret
+from quorumshift.doctor import membership
+from quorumshift.doctor.liveness import ONLY_ALIVE
 from quorumshift.domain.deployment.appspec import TOO_MANY_ALARMS
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
 from quorumshift.domain.deployment.percentages import Percentages, complaints
@@ -250,9 +252,14 @@ def _containers(seen: RunningService) -> Iterator[str]:
     elif seen.is_guessed:
         yield f"raft.guessed: only a port speaks for {seen.recognised.server}; check [raft]"
     yield from presets.caveats(seen.preset)
+    if seen.preset == presets.OTHER and seen.checks_only_life:
+        yield f"raft.declared: your health check was not taken for ready, because it {ONLY_ALIVE}"
     app = seen.app
     if app is None:
         return
+    is_managed = seen.rolls and not seen.siblings
+    if is_managed and (why := membership.why_static(seen.dialect, app.environment, app.command)):
+        yield f"cluster.membership: {why}; {membership.FIX}"
     rivals = [one for one in seen.containers if one is not app and (one.port or not one.is_sidecar)]
     if rivals:
         yield (

@@ -40,7 +40,7 @@ class RunningContainer:
     ``stop_seconds``: from SIGTERM to SIGKILL; 0: not set.
     ``optional``: the task goes on when it exits.
     ``command``: its entry point and its command.
-    ``checked``: it has a health check.
+    ``health_command``: that of its health check; empty: it has none.
     """
 
     name: str
@@ -52,7 +52,7 @@ class RunningContainer:
     stop_seconds: int = 0
     optional: bool = False
     command: str = ""
-    checked: bool = False
+    health_command: str = field(default="", repr=False)
 
     @property
     def registry(self) -> EcrRegistry | None:
@@ -67,7 +67,12 @@ class RunningContainer:
     @property
     def is_sidecar(self) -> bool:
         """Whether the container looks like a proxy, an agent or a job."""
-        return self.optional or bool(_SIDECAR.search(f"{self.name} {self.image.split('/')[-1]}"))
+        return self.optional or self.is_agent
+
+    @property
+    def is_agent(self) -> bool:
+        """Whether it is named like a proxy or an agent, whose health is not the server's."""
+        return bool(_SIDECAR.search(f"{self.name} {self.image.split('/')[-1]}"))
 
 
 def container_of(found: Mapping[str, Any], port: int = 0) -> RunningContainer:
@@ -82,7 +87,7 @@ def container_of(found: Mapping[str, Any], port: int = 0) -> RunningContainer:
         stop_seconds=int(found.get("stopTimeout") or 0),
         optional=found.get("essential") is False,
         command=" ".join((*(found.get("entryPoint") or ()), *(found.get("command") or ()))),
-        checked=bool(found.get("healthCheck")),
+        health_command=" ".join((found.get("healthCheck") or {}).get("command") or ()),
     )
 
 

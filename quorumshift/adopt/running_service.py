@@ -12,6 +12,7 @@ from typing import Any
 from quorumshift import registry
 from quorumshift.adopt import presets
 from quorumshift.adopt.recognition import Recognised, RunningContainer, recognise
+from quorumshift.doctor.liveness import is_liveness_command, is_liveness_path
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.request.images import EcrRegistry, repository_of
@@ -329,14 +330,26 @@ class RunningService:
     @property
     def own_check(self) -> tuple[int, str]:
         """For an unknown server: the port and the line of ``[raft.declared]`` that ask the health
-        check which it has already. The line is empty if there is none."""
+        check which it has already. A sign of life is not enough: in place of such a command it
+        names a container to add. The line is empty if there is nothing to go by."""
         ports = (self.container.port,) if self.container else self.app.ports if self.app else ()
         port, path = self.target_check or (0, "")
         port = port or next(iter(ports), 0)
-        if path:
+        if path and not is_liveness_path(path):
             return port, f"ready = {json.dumps(path)}"
-        checked = (one.name for one in (self.app, *self.containers) if one and one.checked)
-        return port, next((f"ready_container = {json.dumps(name)}" for name in checked), "")
+        checked = [one for one in (self.app, *self.containers) if one and one.health_command]
+        for container in checked:
+            if not (container.is_agent or is_liveness_command(container.health_command)):
+                return port, f"ready_container = {json.dumps(container.name)}"
+        return port, 'ready_container = "ready"' if self.checks_only_life and not path else ""
+
+    @property
+    def checks_only_life(self) -> bool:
+        """Whether its target group or its server's container asks only for a sign of life."""
+        _, path = self.target_check or (0, "")
+        if path:
+            return is_liveness_path(path)
+        return self.app is not None and is_liveness_command(self.app.health_command)
 
     @property
     def declaration(self) -> str:

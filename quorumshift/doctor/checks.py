@@ -44,6 +44,7 @@ class Check:
     ``fix``: what to do; only for a FAIL.
     ``commands``: lines for a shell that do it, if that is all it takes.
     ``terraform``: the same for Terraform's code, which would otherwise undo it.
+    ``containers``: container definitions to add to the task definition, each as JSON.
     """
 
     name: str
@@ -52,6 +53,7 @@ class Check:
     fix: str = ""
     commands: tuple[str, ...] = ()
     terraform: tuple[str, ...] = ()
+    containers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,9 +131,10 @@ class Checklist:
         """Add a SKIP for each of these names."""
         self._checks += [Check(name, CheckState.SKIP, why) for name in names]
 
-    def warn(self, name: str, seen: str, fix: str) -> None:
+    def warn(self, name: str, seen: str, fix: str, containers: tuple[str, ...] = ()) -> None:
         """Add a SKIP that the operator should read: it may be wrong, or it is only advice."""
-        self.skip(f"{WARNING}{seen}; {fix}", name)
+        text = f"{WARNING}{seen}; {fix}"
+        self._checks.append(Check(name, CheckState.SKIP, text, containers=containers))
 
     def require(self, holds: bool, name: str, seen: str, fix: str) -> None:
         """Add an OK if ``holds``, else a FAIL."""

@@ -110,7 +110,9 @@ def _is_over(action: Mapping[str, Any]) -> bool:
 def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks) -> None:
     """Judge one observation of the cluster as a deployment would judge it."""
     if expected.raft.guessed:
-        fix = "check [raft] with `quorumshift raft check`, and then remove raft.guessed"
+        can_try = registry.server_kind(expected.raft.dialect).is_called(expected.configuration)
+        how = "with `quorumshift raft check`" if can_try else "against the server's manual"
+        fix = f"check [raft] {how}, and then remove raft.guessed"
         checks.fail("guess", "`init` has guessed the server, and nobody has confirmed that", fix)
     if expected.raft.snapshot_days:
         _snapshots(checks, facts, pending)

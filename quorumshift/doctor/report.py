@@ -77,7 +77,7 @@ def _gathered(checks: Sequence[Check]) -> list[Check]:
     lines: list[Check] = []
     for check in checks:
         last = lines[-1] if lines else check
-        if lines and check.state is last.state is CheckState.SKIP and check.seen == last.seen:
+        if lines and check.state is CheckState.SKIP and replace(check, name=last.name) == last:
             lines[-1] = replace(last, name=f"{last.name}, {check.name}")
         else:
             lines.append(check)
@@ -90,7 +90,12 @@ def _check(check: Check) -> list[str]:
     if check.fix:
         lines += folded(f"{'':{len(head)}}fix: ", check.fix)
     # Not folded, so that they can be pasted.
-    for title, some in (("run", check.commands), ("or in Terraform", check.terraform)):
+    pastes = {
+        "run": check.commands,
+        "or in Terraform": check.terraform,
+        "in containerDefinitions": ",\n".join(check.containers).splitlines(),
+    }
+    for title, some in pastes.items():
         indent = " " * len(head)
         lines += [f"{indent}{title}:", *(f"{indent}  {one_line(one)}" for one in some)] * bool(some)
     return lines

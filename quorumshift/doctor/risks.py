@@ -18,7 +18,7 @@ _NEEDED = {
         "container",
     ),
     "deployment": ("strategy", "scheduling", "tasks", "percentages", "host ports"),
-    "Raft": ("server", "guess"),
+    "Raft": ("server", "guess", "membership"),
 }
 """Group → its only checks that the guard needs. A server kind may add any other."""
 

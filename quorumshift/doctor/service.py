@@ -138,6 +138,7 @@ class Container:
     secrets: Mapping[str, str]
     optional: bool = False
     health_command: str = field(default="", repr=False)
+    command: str = field(default="", repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -295,6 +296,7 @@ def _parse_container(found: Mapping[str, Any]) -> Container:
         environment={one["name"]: one.get("value", "") for one in found.get("environment") or ()},
         secrets={one["name"]: one["valueFrom"] for one in found.get("secrets") or ()},
         optional=found.get("essential") is False,
+        command=" ".join((*(found.get("entryPoint") or ()), *(found.get("command") or ()))),
         health_command=" ".join((found.get("healthCheck") or {}).get("command") or ()),
     )
 

@@ -8,6 +8,8 @@ from typing import Any
 from quorumshift.selftest.observation import Version
 
 VARIABLE = "SELFTEST_VERSION"
+_IS_SOUND = f'test "${VARIABLE}" != {Version.BAD.value}'
+"""``init`` takes no check for ``ready`` that cannot fail."""
 SHUTDOWN_SECONDS = 20
 """A node takes so long to stop, as a server would. Otherwise no overlap could show."""
 
@@ -39,7 +41,7 @@ class Program:
             "entryPoint": ["sh", "-c"],
             "command": [self.script(version)],
             "environment": [{"name": VARIABLE, "value": version.value}],
-            "healthCheck": {"command": ["CMD-SHELL", "exit 0"], "interval": 5, "retries": 3},
+            "healthCheck": {"command": ["CMD-SHELL", _IS_SOUND], "interval": 5, "retries": 3},
             "stopTimeout": 120,
         }
         return {

@@ -153,6 +153,8 @@ class ServerKind:
     by them, by its ports, and by :attr:`variables`."""
     variables: tuple[str, ...] = ()
     """How the variables begin that a server has, and none of its clients."""
+    static_settings: tuple[str, ...] = ()
+    """The variables and options that fix a node's id, or list the members."""
     has_raft_check = False
     """Whether ``raft check --dialect`` offers this kind. Then it needs :meth:`raft_check`."""
 

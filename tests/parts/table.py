@@ -26,6 +26,8 @@ PARTS = {
     "rabbitmq": ("rabbitmq",),
     "opensearch": ("opensearch",),
     "patroni": ("patroni",),
+    "valkey": ("valkey",),
+    "mongodb": ("mongodb",),
 }
 """Part → what ``scripts/servers.sh`` installs for it. etcd and PostgreSQL come with ``.venv``."""
 
@@ -51,6 +53,7 @@ _BEYOND_THE_GATE = (
     "tests/engines/rolling/test_gates.py",
     "tests/engines/rolling/test_observing.py",
     "tests/engines/rolling/test_going_back.py",
+    "tests/crash/rolling/test_added_containers.py",
     "tests/crash/rolling/test_copies.py",
     "tests/crash/rolling/test_declared.py",
     "tests/crash/test_bootstrap.py",
@@ -138,6 +141,8 @@ OTHERS = (
     Row("rabbitmq", _rehearsals_of("rabbitmq"), 1, by_test),
     Row("opensearch", _rehearsals_of("opensearch"), 2, by_test),
     Row("patroni", _rehearsals_of("patroni"), 1, by_test),
+    Row("valkey", _rehearsals_of("(valkey|redis)"), 1, by_test),
+    Row("mongodb", _rehearsals_of("mongodb"), 2, by_test),
     Row("snaketron", r"^tests/rehearsal/test_snaketron_rehearsal", 2, by_test),
     Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
     Row("rolling", r"^tests/rehearsal/test_company", 1),

@@ -6,7 +6,9 @@ from __future__ import annotations
 from quorumshift.adapters.aws.client import every
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.adapters.clock import SystemClock
+from quorumshift.config.keys import STATIC
 from quorumshift.config.settings import Settings, evidence_group
+from quorumshift.doctor import membership
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, listed, numbers
 from quorumshift.doctor.deployment import check_active, check_named_alarms, read_active
 from quorumshift.doctor.expected import EngineNeeds, Expected
@@ -161,7 +163,9 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             checks.fail("server", f"no task answers as {kind} on port {port}", fix)
     elif definition is not None and expected.configuration.reaches_nodes:
         mapped = {each for one in definition.containers for each in one.ports}
-        if mapped and not mapped & {*expected.raft_ports}:
+        if not mapped:
+            checks.warn("server", f"no container maps {port}", f"if none listens there, {fix}")
+        elif port not in mapped:
             images = listed(one.image for one in definition.containers if one.ports)
             seen_there = f"{images} maps {numbers(sorted(mapped)[:10])}, and not {kind}'s {port}"
             if definition.described.get("networkMode") == "host":  # which needs no mapping
@@ -169,6 +173,20 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             else:
                 skip = "If it answers, run `quorumshift install --skip-check server`"
                 checks.fail("server", seen_there, f"{fix}. {skip}")
+
+
+@check("Raft")
+def check_membership(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check that members which count as managed only by default are not static."""
+    configuration = expected.configuration
+    definition = facts[read_definition].value
+    if definition is None or configuration.cluster.membership or configuration.membership == STATIC:
+        return
+    node = definition.running_raft(expected.raft_ports, expected.service.container)
+    if node and (
+        why := membership.why_static(expected.raft.dialect, node.environment, node.command)
+    ):
+        checks.fail("membership", why, membership.FIX)
 
 
 @check("Raft")

@@ -16,7 +16,7 @@ from typing import NamedTuple
 from quorumshift.domain.data import KeepsUnknownKeys
 
 _NUMBERED = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
-MINOR, PATCH = 2, 3
+MAJOR, MINOR, PATCH = 1, 2, 3
 """How many numbers of a release are compared."""
 
 
@@ -134,7 +134,7 @@ class OneWay(NamedTuple):
     images: tuple[str, ...]
     """The last parts of the names of the images whose tags are the server's releases."""
     numbers: int
-    """``MINOR`` or ``PATCH``: an upgrade counts if it raises one of so many numbers."""
+    """``MAJOR`` to ``PATCH``: an upgrade counts if it raises one of so many numbers."""
     at_first_start: bool
     """A node converts its volume when it starts. Otherwise the way back is open until the last old
     node has left."""

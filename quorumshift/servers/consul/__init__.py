@@ -11,6 +11,7 @@ from quorumshift.servers.autopilot import AutopilotKind, Table
 class Consul(AutopilotKind):
     name = "consul"
     title = "Consul"
+    static_settings = ("-node-id",)
     images = (name,)
     variables = ("CONSUL_LOCAL_CONFIG", "CONSUL_BIND_INTERFACE")
     # The tests have no Consul that can transfer leadership, so a team has to ask for it.

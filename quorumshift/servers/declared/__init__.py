@@ -15,6 +15,7 @@ from quorumshift.servers.base import ServerKind
 
 if TYPE_CHECKING:
     from argparse import Namespace
+    from types import ModuleType
 
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
@@ -87,23 +88,33 @@ class Declared(ServerKind):
         from quorumshift.servers.declared.upgrades import why_outdated
 
         table, containers = settings.raft_options, definition.get("containerDefinitions") or ()
-        risks = {"ready": "no node would ever be ready", "spare": "nobody asks about the cluster"}
-        for question, then in risks.items():
-            if not (name := getattr(table, f"{question}_container")):
-                continue
+        risks = {
+            "ready": "nothing shows that a new node has caught up",
+            "spare": "nobody asks about the cluster",
+            "leader": "the leader may not go last",
+        }
+        for question, name in table.containers.items():
             if any(one["name"] == name and one.get("healthCheck") for one in containers):
                 yield Finding(question, f"the container {name} has a health check")
             else:
-                seen = f"no container {name} has a health check, so {then}"
-                fix = f"add it, or correct raft.declared.{question}_container"
+                seen = f"no container {name} has a health check, so {risks[question]}"
+                fix = (
+                    "add it as `quorumshift doctor` prints it, or correct "
+                    f"raft.declared.{question}_container"
+                )
                 is_absent = all(one["name"] != name for one in containers)
-                yield Finding(question, seen, fix, unsure=question == "spare" and is_absent)
+                yield Finding(question, seen, fix, unsure=question != "ready" and is_absent)
         if why := why_outdated(table):
             fix = (
                 f"run `quorumshift init --server {table.server} --config preset.toml`, and copy "
                 "its [raft.declared]"
             )
             yield Finding("preset", f"it is outdated: {why}", fix, unsure=True)
+
+    def checks(self) -> ModuleType:
+        from quorumshift.servers.declared import doctor
+
+        return doctor
 
     def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Group]:
         from quorumshift.servers.declared.doctor import try_declaration

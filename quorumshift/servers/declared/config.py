@@ -48,6 +48,8 @@ class Declaration:
     """What does the server call this node? That is ``{id}`` in the other keys."""
     leader: str = key("", lines=True)
     """Does it lead?"""
+    leader_container: str = keyword("", **_CONTAINER)
+    """The same, by the health of this container."""
     handover: str = keyword("")
     """Sent to the leader, which is released only when it no longer leads."""
     drain: str = key("")
@@ -64,6 +66,12 @@ class Declaration:
     """The header for the ``token`` of ``raft.secret``; empty: it is sent as a bearer token."""
     empty_disk: bool = key(False)
     """A node may come back without its data."""
+
+    @property
+    def containers(self) -> dict[str, str]:
+        """Question → the container that answers it."""
+        names = {key: getattr(self, f"{key}_container") for key in ("ready", "spare", "leader")}
+        return {question: name for question, name in names.items() if name}
 
     @property
     def calls(self) -> tuple[str, ...]:

@@ -39,6 +39,7 @@ from quorumshift.servers.mapping import PLACEHOLDER, filled, request_of
 
 _SECONDS = 3.0
 """For one request. No step is done on an observation that took much longer."""
+_LONGEST_REASON = 160
 _UNTRUSTED = "; check the ca in raft.secret, and raft.tls_name, which may be like *.example.com"
 _MISTAKES = {
     **dict.fromkeys(range(300, 400), "a redirect, which is not followed; name its target"),
@@ -88,7 +89,8 @@ class DeclaredNodes:
             self.access.refresh()
         # Only an old node is released. Once none is left, the deployment's end needs the answers.
         old = [at for at, task in tasks.items() if task.colour is Colour.BLUE] or [*tasks]
-        found = in_parallel(lambda at: self._report(tasks[at], may_stop=at in old), [*tasks])
+        every = [*tasks.values()]
+        found = in_parallel(lambda at: self._report(tasks[at], every, may_stop=at in old), [*tasks])
         said = {one.report.raft_id: one for one in found if isinstance(one, _Said)}
         if tasks and not said:
             return RaftView((), Membership.UNKNOWN, {}, tuple(map(str, found)))
@@ -99,27 +101,32 @@ class DeclaredNodes:
         members = tuple(RaftMember(at, at, RaftRole.VOTER) for at in tasks)
         return RaftView(members, Membership.DECLARED, reports)
 
-    def _report(self, task: Task, *, may_stop: bool) -> _Said | str:
+    def _report(self, task: Task, every: Sequence[Task], *, may_stop: bool) -> _Said | str:
         """Returns why there is none, as a sentence."""
         table, address = self.table, task.address
         ready = self.ask("ready", address)
         if not ready.came:
             return f"{address}: {ready.text}."
-        ready = _by_container(table.ready_container, task) or ready
+        if not _lacks(table.ready_container, task):
+            ready = _by_container(table.ready_container, task) or ready
+        elif not task.ready:
+            ready = Answer(False, "ECS does not call its task healthy")
         if ready.yes and table.members:
             ready = self.read("members", address)
         if not ready.yes:
             return _Said(Report(address, 0, None, 0, 0, complaint=f"is not ready: {ready.text}"))
-        leads = bool(table.leader) and self.ask("leader", address).yes
+        leads = (
+            self.ask("leader", address).yes
+            if table.leader
+            else table.leader_container in task.healthy
+        )
         report = Report(address, 0, address if leads else None, 0, 0)
         if may_stop:
-            report = self._before_release(report, task)
+            report = self._before_release(report, task, every)
         return _Said(report, ready.value if table.members else None)
 
-    def _before_release(self, report: Report, task: Task) -> Report:
-        # The deployment that adds the container must be able to replace the tasks without it.
-        name = self.table.spare_container if self.table.spare_container in task.containers else ""
-        spare = _by_container(name, task) or self.ask("spare", task.address)
+    def _before_release(self, report: Report, task: Task, every: Sequence[Task]) -> Report:
+        spare = self._spare_by_container(task, every) or self.ask("spare", task.address)
         drained = self.ask("drained", task.address)
         undrained = "" if drained.yes else f"is not drained yet: {drained.text}"
         return replace(
@@ -127,6 +134,17 @@ class DeclaredNodes:
             needed="" if spare.yes else f"cannot be spared: {spare.text}",
             undrained="still leads" if self.table.handover and report.leader else undrained,
         )
+
+    def _spare_by_container(self, task: Task, every: Sequence[Task]) -> Answer | None:
+        """The no of the container ``spare``. For a task that has neither this one nor ``ready``,
+        the tasks that have it speak: nothing else would show that an old node is behind."""
+        name = self.table.spare_container
+        if name in task.containers:
+            return _by_container(name, task)
+        for other in every if _lacks(self.table.ready_container, task) else ():
+            if name in other.containers and (refusal := _by_container(name, other)):
+                return refusal._replace(text=f"{refusal.text} on {other.address}")
+        return None
 
     def ask(self, name: str, address: str, path: str = "") -> Answer:
         """Ask one of ``QUESTIONS``, up to its first no. No answer means no, and no question means
@@ -187,7 +205,10 @@ class DeclaredNodes:
         if isinstance(own := self._own(address, text := getattr(self.table, name)), Answer):
             return own
         method, path, body = request_of(text, own)
-        answer, _, _ = self._call(method, address, path, body)
+        answer, status, reply = self._call(method, address, path, body)
+        if status == HTTPStatus.PRECONDITION_FAILED:  # as Patroni says why nobody can take over
+            reason = self._masked(reply.decode(errors="replace"))[:_LONGEST_REASON]
+            answer = answer._replace(text=f"{answer.text} with {reason!r}")
         return answer._replace(yes=answer.usable and not answer.fails)
 
     def _call(
@@ -248,6 +269,12 @@ class DeclaredNodes:
         raise ChangeRefused("the members of a declared server are never changed")
 
     admit = promote = transfer = remove = _refuse
+
+
+def _lacks(name: str, task: Task) -> bool:
+    """Whether a task is from before this container was added. ECS's health then stands in for
+    ``ready``, so that the task can be replaced. No such revision is deployed (``judge_task``)."""
+    return bool(name and task.containers) and name not in task.containers
 
 
 def _by_container(name: str, task: Task) -> Answer | None:

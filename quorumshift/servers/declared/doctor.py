@@ -1,16 +1,26 @@
-"""``quorumshift raft check`` for a declaration: each request, and what was made of its answer."""
+"""Checks a declaration. ``doctor`` judges its containers, and prints those that are missing.
+``raft check`` shows each request, and what was made of its answer."""
 
 from __future__ import annotations
 
+import json
+import tomllib
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from quorumshift.config.reading import load_raft
-from quorumshift.doctor.checks import Checklist, Group
+from quorumshift.doctor.checks import Checklist, Group, PendingStacks, check
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.liveness import ONLY_ALIVE, is_liveness_command, is_liveness_path
+from quorumshift.doctor.queries import Facts
+from quorumshift.doctor.service import read_definition
+from quorumshift.doctor.sidecars import UNWRITTEN, Recipe, Sidecars
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.text import and_list
 from quorumshift.servers.declared.config import PAGE, QUESTIONS, Declaration
 from quorumshift.servers.declared.control import Answer, DeclaredNodes
 from quorumshift.servers.declared.members import strays
+from quorumshift.servers.declared.questions import Question
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -29,6 +39,58 @@ _MEANINGS = {
     "done_if": ("done would be left out", "done would be sent"),
 }
 _MUST_SAY_YES = ("ready", "spare")
+
+
+@check("deployment")
+def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Print the declared containers that the task definition lacks, or has without a check."""
+    raft = expected.raft
+    definition = facts[read_definition].value
+    deployed = definition.deployed(expected) if definition else None
+    if not (definition and deployed):
+        return
+    checked = {container.name for container in definition.containers if container.health_command}
+    missing = {key: name for key, name in raft.options.containers.items() if name not in checked}
+    if not missing:
+        return
+    recipe = recipe_of(raft.options.server)
+    server = definition.running_raft([raft.port], "") or deployed
+    sidecars = Sidecars(recipe, raft, expected.service.desired_count, definition, server)
+    fix = ["once the guard is installed, add them to each task definition, and deploy", recipe.note]
+    if any(getattr(recipe, question) == UNWRITTEN for question in missing):
+        fix.append(f"Replace {UNWRITTEN} with one that exits with 0 only for a yes ({PAGE})")
+    if sidecars.withheld:
+        fix.append(f"Give each the server's password as {and_list(sidecars.withheld)}")
+    checks.warn(
+        "containers",
+        f"the tasks lack {and_list([*missing.values()])}",
+        ". ".join(filter(None, fix)),
+        tuple(json.dumps(sidecars.container(key, name)) for key, name in missing.items()),
+    )
+
+
+def recipe_of(server: str) -> Recipe:
+    """Return how containers ask a preset's server. For any other, the commands are left open."""
+    text = Path(__file__).with_name("containers.toml").read_text(encoding="utf-8")
+    recipes = (Recipe(**keys) for keys in tomllib.loads(text)["recipe"])
+    return next((recipe for recipe in recipes if server in recipe.servers), Recipe())
+
+
+@check("deployment")
+def check_readiness(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check that ``ready`` asks for more than a sign of life. A path's name is only a hint."""
+    table: Declaration = expected.raft.options
+    definition = facts[read_definition].value
+    questions = [Question.parse(line) for line in table.ready.splitlines()]
+    if any(question.reads_json or not is_liveness_path(question.path) for question in questions):
+        return
+    fix = f"ask something that says no until the node has caught up ({PAGE})"
+    if not table.ready_container:
+        checks.warn("readiness", f"{questions[0].path} probably {ONLY_ALIVE}", fix)
+    for container in definition.containers if definition else ():
+        is_asked = container.name == table.ready_container
+        if is_asked and is_liveness_command(container.health_command):
+            checks.fail("readiness", f"the health check of {container.name} {ONLY_ALIVE}", fix)
 
 
 def try_declaration(
@@ -64,9 +126,13 @@ def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray: str
         seen = f"{members.text}: it {stray or 'is in the cluster'}" if members.yes else members.text
         fix = "give it the peers of the others, or correct raft.declared.members"
         checks.require(members.yes and not stray, "members", seen, fix)
-    for name in ("ready_container", "spare_container"):
-        if getattr(client.table, name):
-            checks.skip("only ECS knows it: run `quorumshift doctor`", name)
+    fix = "`quorumshift status` shows the nodes' health once the guard is installed"
+    for question, name in client.table.containers.items():
+        seen = f"it was not tried, because only ECS knows the health of the container {name}"
+        if question == "ready" and not client.table.ready:
+            checks.fail("ready_container", seen, f"run its command in a task; {fix}")
+        else:
+            checks.warn(f"{question}_container", seen, "run its command in a task")
     return checks.group()
 
 

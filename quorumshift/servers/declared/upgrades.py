@@ -7,7 +7,7 @@ drafted. For any other server ``deployment.irreversible`` says it.
 
 from __future__ import annotations
 
-from quorumshift.guard.model.versions import MINOR, PATCH, OneWay
+from quorumshift.guard.model.versions import MAJOR, MINOR, PATCH, OneWay
 from quorumshift.servers.declared.config import Declaration
 
 ONE_WAY = {
@@ -21,6 +21,16 @@ ONE_WAY = {
     "zeebe": OneWay(("zeebe",), PATCH, at_first_start=True),
     # "Upgrade CockroachDB": an upgrade is finalized by itself once all nodes have it.
     "cockroachdb": OneWay(("cockroach",), MINOR, at_first_start=False),
+    # 7.4 exits on the files of 8.8, and 7.2 on those of 7.4 (Redis issue 14064).
+    "redis": OneWay(("redis",), MINOR, at_first_start=True),
+    # Its file format changed with 9.0, and 9.0.3 reads the files of 9.1.0.
+    "valkey": OneWay(("valkey",), MAJOR, at_first_start=True),
+    # "Downgrade 8.0 to 7.0": not supported, or only with the help of its makers.
+    "mongodb": OneWay(
+        ("mongo", "mongodb", "mongodb-community-server", "mongodb-enterprise-server"),
+        MINOR,
+        at_first_start=True,
+    ),
 }
 """``raft.declared.server`` → its rule."""
 _LACKS = {
@@ -38,5 +48,7 @@ _LACKS = {
 
 def why_outdated(table: Declaration) -> str:
     """Say what a file risks that has an earlier preset; empty: nothing."""
+    if table.server == "patroni" and "pause" not in table.spare:
+        return "a node of a paused cluster is replaced, and does not come back"
     key, risk = _LACKS.get(table.server, ("server", ""))
     return "" if getattr(table, key) else risk

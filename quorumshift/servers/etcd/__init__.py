@@ -24,6 +24,14 @@ if TYPE_CHECKING:
 
 class Etcd(ServerKind):
     name = "etcd"
+    static_settings = (
+        "ETCD_INITIAL_CLUSTER",
+        "--initial-cluster",
+        "ETCD_DISCOVERY",
+        "--discovery",
+        "ETCD_DISCOVERY_SRV",
+        "--discovery-srv",
+    )
     images = (name,)
     variables = ("ETCD_INITIAL_", "ETCD_LISTEN_")
 

@@ -59,6 +59,7 @@ class Nats(ServerKind):
 
     manual = "docs/nats.md"
     rejoins_on_empty_disk = False  # its streams with one replica would come back empty
+    static_settings = ("--server_name", "--name")
     images = ("nats", "nats-server")
     has_raft_check = True
 

@@ -67,6 +67,7 @@ class Vault(ServerKind):
 
     manual = "docs/vault.md"
     rejoins_on_empty_disk = False  # it would vote at once, without its log
+    static_settings = ("VAULT_RAFT_NODE_ID",)
     images = ("vault", "openbao")
     variables = ("VAULT_LOCAL_CONFIG", "VAULT_CLUSTER_ADDR", "VAULT_RAFT_")
     has_raft_check = True

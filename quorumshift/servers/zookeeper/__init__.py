@@ -69,6 +69,7 @@ class ZooKeeper(ServerKind):
 
     manual = "docs/zookeeper.md"
     rejoins_on_empty_disk = True  # the leader sends it a snapshot
+    static_settings = ("ZOO_SERVERS", "ZOO_MY_ID", "ZOOKEEPER_SERVERS", "ZOOKEEPER_SERVER_ID")
     images = ("zookeeper", "cp-zookeeper", "zkServer")
     variables = ("ZOO_MY_ID", "ZOO_SERVERS", "ZOOKEEPER_SERVER")
     has_raft_check = True

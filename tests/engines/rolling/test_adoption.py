@@ -291,3 +291,22 @@ def test_a_draft_always_loads(image, names, file):
         account.app_of(name).update(image=f"{image}:1", portMappings=[])
     assert account.init(file, f"main/{','.join(names)}")[0] == 0
     assert load(file).ecs_services == names
+
+
+@pytest.mark.parametrize(
+    ("container", "is_static"),
+    [
+        ({"environment": [{"name": "ETCD_INITIAL_CLUSTER", "value": "a=http://a:2380"}]}, True),
+        ({"command": ["etcd", "--initial-cluster", "a=http://a:2380"]}, True),
+        ({"image": "zookeeper:3.9", "environment": [{"name": "ZOO_SERVERS", "value": "a"}]}, True),
+        ({"command": ["sh", "-c", "etcd --initial-cluster=$(members)"]}, False),
+        ({"command": ["etcd", "--initial-cluster-state", "existing"]}, False),
+    ],
+)
+def test_static_members_in_one_service_do_not_pass_as_managed(file, container, is_static):
+    account = RollingAccount("db")
+    account.app_of("db").update(container)
+    assert ("seem static" in account.init(file, "main/db")[1]) is is_static
+    assert ("Raft/membership" in failed(account.doctor(file))) is is_static
+    file.write_text(f'{file.read_text()}\n[cluster]\nmembership = "managed"\n')
+    assert "Raft/membership" not in account.doctor(file)

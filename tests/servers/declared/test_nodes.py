@@ -7,12 +7,14 @@ import contextlib
 import json
 import ssl
 import threading
+import tomllib
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 import trustme
 
 from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adopt import presets
 from quorumshift.cli.main import main
 from quorumshift.domain.cluster.observation import Colour, Membership, Task
 from quorumshift.domain.errors import ChangeRefused, Transient
@@ -267,7 +269,7 @@ def check(node, tmp_path, capsys, table, *more):
         ('ready = "/state#/up = true"', 4, "the answer has no 'up'"),
         ('ready = "/moved"', 4, "a redirect"),
         ('ready = "/login"', 4, "perhaps for a login"),
-        ('ready_container = "probe"', 0, "only ECS knows it"),
+        ('ready_container = "probe"', 4, "it was not tried"),
         ("", 1, "api.toml:3: raft.declared.ready is missing"),
         ('ready = "ready"', 1, 'api.toml:4: raft.declared.ready must be like "/ready"'),
         ('ready = "/state#/ok"', 1, "must say which value means yes"),
@@ -299,3 +301,37 @@ def test_raft_check_drains_only_with_change(node, tmp_path, capsys, more, sent):
     table = 'ready = "/ready"\ndrain = "POST /empty"\ndone = "POST /ready"'
     assert check(node, tmp_path, capsys, table, *more)[0] == 0
     assert [path for method, path, *_ in node.asked if method == "POST"] == sent
+
+
+def test_raft_check_warns_of_a_container_beside_the_questions_that_it_tried(node, tmp_path, capsys):
+    code, said = check(node, tmp_path, capsys, 'ready = "/ready"\nspare_container = "spare"')
+    assert (code, "WARNING: it was not tried" in said) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "replica", "reason"),
+    [
+        ({}, {"replay_lag": 0}, ""),
+        ({}, {"replay_lag": "unknown"}, ""),
+        ({"pause": True}, {}, "paused"),
+        ({}, {"replay_lag": 3_000_000}, "pg2"),
+        ({}, {"state": "starting"}, "pg2"),
+        ({}, {"state": "running", "tags": {"nofailover": True}}, ""),
+    ],
+)
+def test_patroni_spares_no_node_in_a_pause_or_while_a_candidate_lags(
+    node, cluster, replica, reason
+):
+    members = [{"name": "pg2", "role": "replica", "state": "streaming"} | replica]
+    answer = {"patroni": {"name": "pg1"}, "members": members} | cluster
+    node.otherwise = (200, JSON, json.dumps(answer))
+    preset = tomllib.loads(presets.text("patroni", "db"))["raft"]["declared"]
+    nodes = client(node, id=preset["id"], spare="\n".join(preset["spare"]))
+    said = nodes.ask("spare", node.address)
+    assert (said.yes, said.usable, reason in said.text) == (not reason, True, True)
+
+
+def test_a_refused_handover_has_the_servers_reason(node):
+    node.otherwise = (412, HTML, "no good candidates")
+    with pytest.raises(Transient, match="412 with 'no good candidates'"):
+        client(node, leader="/ready", handover="POST /switchover").drain(node.address, [])

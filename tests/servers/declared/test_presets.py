@@ -8,6 +8,7 @@ from quorumshift.adopt import presets
 from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.config.settings import Settings
+from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.upgrades import why_outdated
 from quorumshift_rehearsal.stock import NAMES
 from tests.cli.test_adoption import run
@@ -15,6 +16,7 @@ from tests.engines.rolling.accounts import RollingAccount
 from tests.engines.rolling.test_adoption import NODES, failed, file
 from tests.infra.test_guard import functions, guard
 from tests.pages.blocks import ROOT
+from tests.rehearsal.without_http.servers import SERVERS
 from tests.synthesized import READY_BY_ECS, READY_BY_HTTP
 
 __all__ = ["file"]
@@ -33,7 +35,7 @@ def test_a_preset_loads_and_says_whether_it_has_run(name, file, capsys):
     assert main(["init", "--server", name, "--name", "db", "--config", str(file)]) == 0
     settings = Settings.unprovisioned(load(file))
     assert Settings.read(settings.environment()) == settings
-    untested = name not in (*NAMES, "other")
+    untested = name not in (*NAMES, *SERVERS, "other")
     assert (presets.UNTESTED in file.read_text()) == untested
     assert ("never run against" in capsys.readouterr().err) == untested
     rows = (ROOT / "README.md").read_text().lower().splitlines()
@@ -138,6 +140,17 @@ def test_no_preset_of_today_is_outdated(name, file):
 
 def test_a_preset_of_an_earlier_release_is():
     assert why_outdated(load(ROOT / "tests/releases/0.3.0/declared.toml").raft.options)
+    assert "paused" in why_outdated(Declaration(server="patroni", ready="/readiness"))
+
+
+def test_the_port_of_the_peers_does_not_pass_for_the_one_that_is_asked(file):
+    account = one_service(image="quay.io/keycloak/keycloak:22.0", ports=(8080, 7800))
+    account.init(file, "main/db")
+    assert "9000" in failed(account.doctor(file))["Raft/server"]
+    file.write_text(file.read_text().replace("port = 9000", "port = 8080"))
+    assert failed(account.doctor(file)) == {}
+    account.app_of("db")["portMappings"] = []
+    assert "WARNING: no container maps 8080" in account.doctor(file)["Raft/server"]["seen"]
 
 
 def test_a_node_needs_a_volume_unless_the_file_says_otherwise(file):

@@ -53,9 +53,14 @@ class HealthCheck:
     unscaled_interval: float = 0.0
 
 
+def at_own_address(words: Sequence[str], address: str) -> list[str]:
+    """Point each URL with ``localhost`` at the task. On AWS its containers share that interface."""
+    return [_LOCALHOST.sub(f"//{address}", word) for word in words]
+
+
 def health_check(world: World, check: Mapping[str, Any], address: str) -> HealthCheck:
     """Read ``containerDefinitions[].healthCheck``. Raises :class:`CannotCheck`."""
-    words = [_LOCALHOST.sub(f"//{address}", word) for word in check.get("command", [])]
+    words = at_own_address(check.get("command", []), address)
     url, command = _url_or_command(words)
     least = LEAST_COMMAND_INTERVAL if command else LEAST_INTERVAL
     granted = check.get("startPeriod", 0)

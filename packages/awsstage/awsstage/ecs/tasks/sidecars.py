@@ -2,6 +2,7 @@
 
 They start with the first one and are killed after it. ``dependsOn``, their volumes and their ports
 are not modelled. Their health does not count for the task's, as for one that is not essential.
+In their commands, ``localhost`` in a URL means the task's own address.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ class Sidecar:
         if not program:
             raise CannotRun(f"the sidecar {definition['name']} needs an entryPoint")
         command = [*program, *definition.get("command", [])]
+        command = health.at_own_address(command, task.own_address)
         self._process = self._container.start_program(command, host.cloud_map, {})
         task.sidecars.append(self.describe)
 

@@ -1,0 +1,176 @@
+"""A server without HTTP: what its containers mean, and what ``init`` and ``doctor`` say of them."""
+
+import json
+import re
+import subprocess
+
+import pytest
+
+from quorumshift.adapters.access import Access
+from quorumshift.config import load
+from quorumshift.config.reading import as_stored, from_stored
+from quorumshift.doctor.liveness import is_liveness_command
+from quorumshift.domain.cluster.observation import Colour, Task
+from quorumshift.guard.model.versions import Image, Version
+from quorumshift.selftest import program
+from quorumshift.servers.declared import KIND
+from quorumshift.servers.declared.config import Declaration
+from quorumshift.servers.declared.control import DeclaredNodes
+from quorumshift.servers.declared.upgrades import ONE_WAY
+from tests.cli.test_adoption import run
+from tests.engines.rolling.test_adoption import NODES, failed, file
+from tests.servers.declared.test_presets import ALL, one_service, running
+
+__all__ = ["file"]
+TABLE = Declaration(ready_container="ready", spare_container="spare", leader_container="leader")
+PING = {"command": ["CMD-SHELL", "redis-cli ping"]}
+
+
+def reports(*tasks):
+    nodes = DeclaredNodes(TABLE, 0, Access(), KIND.full_capabilities)
+    return nodes.observe_tasks(tasks).reports
+
+
+def old(*, healthy=True):
+    return Task("", "old", Colour.BLUE, healthy, containers=("app",))
+
+
+def new(*healthy):
+    return Task("", "new", Colour.GREEN, True, healthy=healthy, containers=(*TABLE.containers,))
+
+
+@pytest.mark.parametrize("healthy", [True, False])
+def test_a_task_from_before_the_containers_is_as_healthy_as_ecs_says(healthy):
+    found = reports(old(healthy=healthy), new())
+    assert (bool(found["old"].complaint), bool(found["new"].complaint)) == (not healthy, True)
+
+
+def test_a_task_from_before_the_containers_is_spared_on_the_word_of_those_that_have_them():
+    assert reports(old())["old"].needed == reports(old(), new("ready", "spare"))["old"].needed == ""
+    assert "spare healthy on new" in reports(old(), new("ready"))["old"].needed
+
+
+def test_a_node_leads_only_if_that_container_is_healthy():
+    tasks = (old(), new("ready"), new("ready", "leader"))
+    assert [reports(task)[task.address].leader for task in tasks] == [None, None, "new"]
+
+
+def printed(account, file):
+    page = run(account, file, "doctor")[1]
+    (lines,) = re.findall(r"in containerDefinitions:\n((?: +\{.*\n)+)", page)
+    assert not re.search(r"[$%]\{", lines), "Terraform would fill that in"
+    return json.loads(f"[{lines}]"), " ".join(page.split())
+
+
+@pytest.mark.parametrize(
+    ("image", "port"),
+    [("redis:7.4", 6379), ("valkey/valkey:9.0", 6379), ("mongo:8.0", 27017), ("kafka:4.1", 9092)],
+)
+def test_doctor_is_content_with_the_containers_that_it_prints(file, image, port):
+    account = running(image, port)
+    account.init(file, ALL)
+    containers, _ = printed(account, file)
+    assert {(each["image"], each["essential"]) for each in containers} == {(image, False)}
+    for container in containers:
+        command = ["/bin/sh", "-c", container["healthCheck"]["command"][1]]
+        ran = subprocess.run(command, env={"PATH": str(file.parent)}, capture_output=True)
+        assert ran.returncode == 1, "without a client it must say no"
+    for definition in account.definitions.values():
+        definition["containerDefinitions"] += containers
+    checks = account.doctor(file)
+    assert (failed(checks), "deployment/containers" in checks) == ({}, False)
+
+
+def test_no_plain_secret_is_printed(file):
+    account = running("redis:7.4", 6379)
+    for name in NODES:
+        account.app_of(name).update(
+            environment=[{"name": "REDISCLI_AUTH", "value": "hunter2"}],
+            logConfiguration={"logDriver": "splunk", "options": {"splunk-token": "hunter2"}},
+        )
+    account.init(file, ALL)
+    _, page = printed(account, file)
+    assert ("hunter2" in page, "password as REDISCLI_AUTH" in page) == (False, True)
+
+
+def test_on_a_bridge_a_container_gets_a_link_and_memory_of_its_own(file):
+    account = running("redis:7.4", 6379)
+    account.init(file, ALL)
+    for definition in account.definitions.values():
+        definition.update(networkMode="bridge", memory="")
+    ready = printed(account, file)[0][0]
+    assert (ready["links"], ready["memoryReservation"]) == (["app"], 16)
+    assert "redis://app:6379" in ready["healthCheck"]["command"][1]
+
+
+@pytest.mark.parametrize(
+    ("command", "only_alive"),
+    [
+        ("CMD redis-cli -a x PING", True),
+        ("CMD-SHELL redis-cli ping | grep PONG || exit 1", True),
+        ("CMD mongosh --eval db.adminCommand('ping')", True),
+        ("CMD-SHELL nc -vz localhost 9092", True),
+        ("CMD-SHELL echo ruok | nc localhost 2181", True),
+        ("CMD bash -c </dev/tcp/localhost/9092", True),
+        ("CMD-SHELL pgrep java && pg_isready", True),
+        ("CMD-SHELL curl -f http://localhost:8080/ || exit 1", True),
+        ("CMD wget -q localhost:8080/health/live", True),
+        ("CMD-SHELL exit 0", True),
+        ("CMD-SHELL curl -f http://localhost:8080/ready || exit 1", False),
+        ("CMD-SHELL curl localhost/metrics | grep 'synced 1'", False),
+        ("CMD-SHELL redis-cli ping && redis-cli info | grep link_status:up", False),
+        ("CMD-SHELL echo srvr | nc localhost 2181 | grep Mode", False),
+        ("CMD /opt/ping/check", False),
+        ("", False),
+    ],
+)
+def test_a_sign_of_life_is_told_from_a_question(command, only_alive):
+    assert is_liveness_command(command) is only_alive
+
+
+def test_a_ping_is_not_drafted_as_ready_and_fails_doctor_in_an_older_file(file):
+    account = one_service(ports=(7000,), healthCheck=PING)
+    agent = {"name": "datadog", "image": "agent:7", "healthCheck": {"command": ["CMD", "health"]}}
+    account.definitions["db"]["containerDefinitions"].append(agent)
+    assert "like a ping" in account.init(file, "main/db")[1]
+    assert load(file).raft.options.ready_container == "ready"
+    page = printed(account, file)[1]
+    assert ("Replace YOUR_COMMAND" in page, "raft check" in page) == (True, False)
+    file.write_text(file.read_text().replace('container = "ready"', 'container = "app"'))
+    assert "like a ping" in failed(account.doctor(file))["deployment/readiness"]
+    file.write_text(file.read_text().replace('ready_container = "app"', 'ready = "/ping"'))
+    assert "WARNING: /ping" in account.doctor(file)["deployment/readiness"]["seen"]
+
+
+@pytest.mark.parametrize(("image", "is_stored"), [("kafka:4.1", False), ("mongo:8.0", True)])
+def test_the_key_for_the_leader_is_stored_only_if_it_is_used(file, image, is_stored):
+    running(image, 1).init(file, ALL)
+    stored = as_stored(load(file))
+    assert ("leader_container" in stored) is is_stored
+    assert from_stored(stored, "stack").raft == load(file).raft
+
+
+@pytest.mark.parametrize(
+    ("server", "before", "after", "one_way"),
+    [
+        ("redis", "redis:7.2.4", "redis:7.4-alpine", True),
+        ("redis", "redis:7.4.1", "redis:7.4.7", False),
+        ("valkey", "valkey/valkey:8.1", "valkey/valkey:9.0", True),
+        ("valkey", "valkey/valkey:9.0", "valkey/valkey:9.1", False),
+        ("mongodb", "mongo:8.0.23", "mongo:8.3.7", True),
+        ("mongodb", "mongo:8.0.1", "mongo:8.0.23", False),
+    ],
+)
+def test_which_upgrades_go_one_way(server, before, after, one_way):
+    versions = (Version("", (Image("app", image),)) for image in (before, after))
+    assert ONE_WAY[server].covers(*versions) is one_way
+
+
+@pytest.mark.parametrize("version", program.Version)
+def test_the_check_of_the_selftest_is_drafted_as_ready(file, version):
+    (node,) = program.Program("shell", 0).definition("db", version)["containerDefinitions"]
+    one_service(healthCheck=node["healthCheck"]).init(file, "main/db")
+    assert load(file).raft.options.ready_container == "app"
+    command = ["/bin/sh", "-c", node["healthCheck"]["command"][1]]
+    ran = subprocess.run(command, env={program.VARIABLE: version.value})
+    assert bool(ran.returncode) is (version is program.Version.BAD)
