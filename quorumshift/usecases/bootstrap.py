@@ -45,7 +45,7 @@ class Bootstrapper:
     notifier: Notifier
     sent: SentMessages
     clock: Clock
-    on_change: Callable[[BootstrapRecord], None] = lambda _: None
+    on_change: Callable[[BootstrapRecord], None] | None = None
     """Gets each record that this call has stored."""
 
     def ensure(self) -> str:
@@ -67,7 +67,8 @@ class Bootstrapper:
         """Let the next tasks start a new, empty cluster. Only while no task is left."""
         if record := emptied(self.store.read(), self.clock.now()):
             self.store.write(record)
-            self.on_change(record)
+            if self.on_change:
+                self.on_change(record)
 
     def report_loss(self, seen: ClusterObservation) -> str:
         """If all members are lost, notify the operator and return the reason; else empty."""
@@ -127,7 +128,7 @@ class Bootstrapper:
         stored = self.store.read()
         if stored is None or stored.version < record.version:
             raise Transient(f"version {record.version} of the bootstrap record was not stored")
-        if stored == record:
+        if self.on_change and stored == record:
             self.on_change(record)
         return stored
 
