@@ -106,7 +106,7 @@ for wanted in "$@"; do
     patroni) from_pypi patroni 4.1.5 etcd3,psycopg3 ;;
     valkey)
         from_conda valkey-server 9.0.3 9.1.0
-        from_conda redis-server 7.4.7 8.8.0
+        from_conda redis-server 7.4.7
         ;;
     mongodb)
         program=mongod from_conda mongodb 8.3.7

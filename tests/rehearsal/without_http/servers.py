@@ -1,4 +1,4 @@
-"""Valkey, Redis and MongoDB as a team runs them: with a password, a volume, and no check of ours.
+"""Valkey and MongoDB as a team runs them: with a password, a volume, and no check of ours.
 
 In a bad version the server lives and answers a ping, but has the wrong secret for its peers.
 """
@@ -96,11 +96,6 @@ class Valkey:
         return {int(key) for key in self._client.scan_iter(count=1000)}
 
 
-class Redis(Valkey):
-    name = repository = "redis"
-    package, versions = "redis-server", ("7.4.7", "8.8.0")
-
-
 class MongoDb:
     name, repository = "mongodb", "mongo"
     package, versions = "mongodb", ("8.3.7", "8.3.7")
@@ -142,4 +137,4 @@ class MongoDb:
         return {row["number"] for row in self._client.shop.rows.find()}
 
 
-SERVERS = {server.name: server for server in (Valkey, Redis, MongoDb)}
+SERVERS = {server.name: server for server in (Valkey, MongoDb)}

@@ -1,0 +1,65 @@
+"""The checks that ``doctor`` prints, against a real Redis whose first copy is held back."""
+
+import contextlib
+import os
+import subprocess
+
+import pytest
+
+from awsstage.core.block import take_block
+from awsstage.testing.service import until
+from tests.rehearsal.without_http.servers import INSTALLED
+from tests.servers.declared.test_containers import printed
+from tests.servers.declared.test_presets import ALL, running
+
+PROGRAMS = INSTALLED / "redis-server-7.4.7/bin"
+
+
+def passes(command):
+    variables = {"PATH": f"{PROGRAMS}:{os.defpath}"}
+    return subprocess.run(command, shell=True, env=variables, capture_output=True).returncode == 0
+
+
+@pytest.fixture
+def sentinels(tmp_path):
+    """Address → the Sentinel of each of three nodes. The first is the primary."""
+    if not PROGRAMS.exists():
+        pytest.skip("run scripts/servers.sh")
+    block = take_block()
+    with contextlib.closing(block.lock), contextlib.ExitStack() as stack:
+
+        def start(address, name, settings, *options):
+            (folder := tmp_path / address).mkdir(exist_ok=True)
+            (folder / name).write_text(f"bind {address}\nprotected-mode no\n{settings}\n")
+            command = [PROGRAMS / "redis-server", name, *options]
+            process = stack.enter_context(subprocess.Popen(command, cwd=folder))
+            stack.callback(process.kill)
+            return process
+
+        primary, started = block.task(0), {}
+        for at in map(block.task, range(3)):
+            role = "repl-diskless-sync-delay 600" if at == primary else f"replicaof {primary} 6379"
+            start(at, "server.conf", f"replica-announce-ip {at}\n{role}")
+            watch = f"sentinel announce-ip {at}\nsentinel monitor shop {primary} 6379 2\n"
+            watch += "sentinel down-after-milliseconds shop 5000"
+            started[at] = start(at, "sentinel.conf", watch, "--sentinel")
+        yield started
+
+
+@pytest.mark.slow
+def test_an_empty_replica_is_not_ready_and_two_sentinels_spare_no_node(sentinels, tmp_path):
+    account, file = running("redis:7.4", 6379), tmp_path / "quorumshift.toml"
+    account.init(file, ALL)
+    checks = {each["name"]: each["healthCheck"]["command"][1] for each in printed(account, file)[0]}
+
+    def healthy(at):
+        return {name for name, check in checks.items() if passes(check.replace("localhost", at))}
+
+    primary, replica, other = sentinels
+    until(lambda: passes(f"redis-cli -h {replica} -p 26379 info | grep slaves=2,sentinels=3"))
+    assert passes(f"redis-cli -h {replica} ping | grep PONG")
+    assert (healthy(primary), healthy(replica)) == ({"leader"}, set())
+    assert passes(f"redis-cli -h {primary} config set repl-diskless-sync-delay 0")
+    until(lambda: (healthy(primary), healthy(replica)) == ({*checks}, {"ready", "spare"}))
+    sentinels[other].kill()
+    until(lambda: healthy(replica) == {"ready"})
