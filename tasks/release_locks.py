@@ -81,7 +81,7 @@ def _why_still_locked(event: Mapping[str, Any]) -> str:
     w = wiring()
     if event["RequestType"] != "Update":
         return ""
-    if not custom_resource.is_being_updated(w.client("cloudformation"), event["StackId"]):
+    if custom_resource.is_rolling_back(w.client("cloudformation"), event["StackId"]):
         return ""
     if not any(w.protection.ending_within(name, math.inf) for name in w.settings.ecs_services):
         return ""

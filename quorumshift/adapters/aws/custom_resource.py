@@ -23,9 +23,9 @@ def is_being_created(cloudformation: Any, stack: str) -> bool:
     return _status(cloudformation, stack) == "CREATE_IN_PROGRESS"
 
 
-def is_being_updated(cloudformation: Any, stack: str) -> bool:
-    """Whether an update goes forward. Its rollback sends ``Update`` too."""
-    return _status(cloudformation, stack) == "UPDATE_IN_PROGRESS"
+def is_rolling_back(cloudformation: Any, stack: str) -> bool:
+    """Whether an update is being undone. That sends ``Update`` too."""
+    return _status(cloudformation, stack) == "UPDATE_ROLLBACK_IN_PROGRESS"
 
 
 def _status(cloudformation: Any, stack: str) -> str:

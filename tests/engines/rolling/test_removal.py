@@ -153,6 +153,8 @@ def test_an_update_to_observing_fails_while_a_lock_of_ours_is_left(guarded):
     with pytest.raises(ProvisionFailed, match="quorumshift unlock --all"):
         guarded.update(observe)
     assert guarded.protected() == [True, True, True]
+    EcsTaskProtection(guarded.ecs, guarded.name, SystemClock()).release(guarded.tasks[:2])
+    guarded.update(observe)
 
 
 def test_a_refused_release_fails_the_deletion_which_can_be_repeated(guarded):

@@ -32,18 +32,29 @@ def create(world: World, stack: str, logical_id: str, properties: Json) -> str:
     return str(answer["PhysicalResourceId"])
 
 
-def update(world: World, logical_id: str, physical_id: str, before: Json, after: Json) -> str:
+def update(
+    world: World, stack: str, logical_id: str, physical_id: str, before: Json, after: Json
+) -> str:
     """Return the physical id from now on. Raises :class:`CustomFailed`."""
 
     def change(old: Json, new: Json) -> Json:
         both = {"OldResourceProperties": old, "ResourceProperties": new}
-        return _ask(world, logical_id, "Update", PhysicalResourceId=physical_id, **both)
+        return _ask(
+            world, logical_id, "Update", StackId=stack, PhysicalResourceId=physical_id, **both
+        )
 
     answer = change(before, after)
     if answer["Status"] != "SUCCESS":
         _fail(answer, change(after, before))
     if answer["PhysicalResourceId"] != physical_id:  # that counts as a replacement
-        _ask(world, logical_id, "Delete", PhysicalResourceId=physical_id, ResourceProperties=before)
+        _ask(
+            world,
+            logical_id,
+            "Delete",
+            StackId=stack,
+            PhysicalResourceId=physical_id,
+            ResourceProperties=before,
+        )
     return str(answer["PhysicalResourceId"])
 
 
@@ -67,7 +78,6 @@ def _ask(world: World, logical_id: str, kind: str, **more: Any) -> Json:
     event = {
         "RequestType": kind,
         "RequestId": request,
-        "StackId": "stack",
         "LogicalResourceId": logical_id,
         "ResourceType": TYPE,
         "ResponseURL": s3.generate_presigned_url("put_object", where),

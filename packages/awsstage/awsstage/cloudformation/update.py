@@ -73,7 +73,12 @@ def install(world: World) -> None:
                     continue
                 old = parsing.parse_resource(before[name], self)[1]["Properties"]
                 made.physical_resource_id = custom.update(
-                    world, name, made.physical_resource_id, old, described["Properties"]
+                    world,
+                    self["AWS::StackId"],
+                    name,
+                    made.physical_resource_id,
+                    old,
+                    described["Properties"],
                 )
 
     def update(self: Any, template: Properties, parameters: Any = None) -> None:
