@@ -484,6 +484,9 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
         yield f"true {one.name}", f"{one.name} was not rolled back, and it was said"
     if any(each.startswith("superseded") for each in last):
         later = sum(made.made >= one.started for made in world.service.made)
+        # Whoever stops a rollback makes the deployment from before it primary again.
+        stopped = (made for made, at in world.service.broken.items() if at >= one.started)
+        later += sum(made in world.service.rollbacks for made in stopped)
         if later <= (0 if "follow" in one.given else len(world.service.counts)):
             yield f"true {one.name}", f"{one.name} was not superseded, and it was said"
 
