@@ -131,6 +131,11 @@ class Names:
         return f"{self.root}-canary"
 
     @property
+    def backup(self) -> str:
+        """The schedule of the daily snapshot."""
+        return f"{self.root}-daily-snapshot"
+
+    @property
     def reconciler(self) -> str:
         """The schedule of the periodic reconciler, the function ``Keep``."""
         return f"{self.root}-keeper"

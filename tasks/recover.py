@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.data import to_json
@@ -13,8 +14,9 @@ from tasks.wiring import answers_ping, wiring
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     """Takes ``{"way"}``, which the operator has agreed to (``RecoveryPlan.way``). Without it
-    nothing changes. → a ``Recovered``."""
-    recovering, way = wiring().recovery, event.get("way")
+    nothing changes. ``snapshot`` may choose one. → a ``Recovered``."""
+    recovering = replace(wiring().recovery, chosen=str(event.get("snapshot", "")))
+    way = event.get("way")
     seconds = context.get_remaining_time_in_millis() / 1000
     found = recovering.recover(str(way), seconds) if way else Recovered(recovering.plan())
     print(one_line(found.next or found.plan.reason))

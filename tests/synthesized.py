@@ -132,6 +132,7 @@ GUARDS_NINE = {
     "cluster.services": [f"{'s' * 91}-{number}" for number in range(9)],
     "cluster.membership": "managed",
     "adopt.other_roles": [f"{HOOK_ROLE}-{'r' * 50}-{number}" for number in range(16)],
+    "raft.snapshot_daily": True,
     "raft.snapshot_days": 30,
     "raft.bootstrap_port": 2382,
     "raft.recovery_port": 2381,

@@ -20,9 +20,11 @@ from infra.permissions.roles import accept, exact_role
 from quorumshift.config import Configuration
 from quorumshift.domain.maintenance.notices import DRAINING, HEALTH, INSTANCE_CHANGED, RETIREMENT
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.retention import DAILY
 from quorumshift.domain.request.request import SCHEDULE
 from quorumshift.function_specs import PINGED
 from quorumshift.names import KEEP, PING, Names
+from quorumshift.states import SAVE_SNAPSHOT
 
 _TASK_STATES = ("RUNNING", "DEACTIVATING", "DEPROVISIONING", "STOPPED")
 """A task that ECS stops is DEACTIVATING until it has left its target groups, and still responds.
@@ -341,7 +343,7 @@ class CanarySchedule(Construct):
 
 class GuardSchedules(Construct):
     """The same three for a guard, with one role. The pings are one execution of a state machine,
-    and the canary exists only if it is enabled."""
+    and the canary exists only if it is enabled. So does that of the daily snapshot."""
 
     def __init__(
         self,
@@ -354,11 +356,12 @@ class GuardSchedules(Construct):
         super().__init__(scope, "Keeper")
         names, has_canary = arns.names, configuration.schedule.enabled
         pings, deploy = arns.state_machine(names.pings), arns.state_machine(names.deploy)
+        invoked = (KEEP, SAVE_SNAPSHOT) if configuration.raft.snapshot_daily else (KEEP,)
         role = _scheduler_role(
             self,
             arns,
             f"Schedules of {names.root}",
-            allow("lambda:InvokeFunction", arns.function(KEEP)),
+            allow("lambda:InvokeFunction", *map(arns.function, invoked)),
             allow("states:StartExecution", pings, *([deploy] if has_canary else [])),
             allow("sqs:SendMessage", arns.undelivered()),
         )
@@ -373,6 +376,19 @@ class GuardSchedules(Construct):
             state="ENABLED",
             target=_Schedule.TargetProperty(arn=pings, role_arn=role.role_arn, input="{}"),
         )
+        if configuration.raft.snapshot_daily:
+            _Schedule(
+                self,
+                "DailySnapshot",
+                name=names.backup,
+                description="Saves a snapshot if the last one is a day old",
+                schedule_expression="rate(1 hour)",  # so a failure is tried again soon
+                flexible_time_window=_window(0),
+                state="ENABLED",
+                target=_retried(
+                    arns.function(SAVE_SNAPSHOT), role, {DAILY: True}, undelivered, 1800, 3
+                ),
+            )
         if has_canary:
             request = {key: one for key, one in REQUEST.items() if key != "deploymentConfig"}
             _canary(self, configuration, deploy, request, role, undelivered)

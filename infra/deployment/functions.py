@@ -37,6 +37,7 @@ from quorumshift.config import Configuration
 from quorumshift.config.keys import TRANSFER
 from quorumshift.config.settings import Settings
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.retention import DAILY
 from quorumshift.function_specs import (
     BOOTSTRAP,
     COMPARE_METRICS,
@@ -255,6 +256,12 @@ class Functions(Construct):
             for verb in _SNAPSHOTS.get(spec.name, ()):
                 what = arns.bucket(bucket) if verb == "ListBucket" else arns.objects(bucket)
                 statements.append(allow(f"s3:{verb}", what) | {"Condition": ours})
+            if spec.name == SAVE_SNAPSHOT and configuration.raft.snapshot_daily:
+                statements += [
+                    allow("s3:ListBucket", arns.bucket(bucket)) | {"Condition": ours},
+                    allow("s3:DeleteObject", arns.objects(bucket, f"{DAILY}/"))
+                    | {"Condition": ours},
+                ]
         if spec.name in self._engine.run_checks and configuration.functions_of_checks:
             asked = [arns.own_function(one) for one in configuration.functions_of_checks]
             statements.append(allow("lambda:InvokeFunction", *asked))

@@ -82,7 +82,8 @@ class GuardStack(Stack):
         table = GuardTable(self, configuration)
         log = evidence_log(self, configuration, adopted=configuration.adopt.service)
         days = configuration.raft.snapshot_days
-        snapshots = SnapshotBucket(self, days).name if days else ""
+        daily = bool(configuration.raft.snapshot_daily)
+        snapshots = SnapshotBucket(self, days, daily=daily).name if days else ""
         settings = settings_of(configuration, arns, traffic, snapshots)
         functions = Functions(engine, artifacts, settings, {}, undelivered)
         by_name = functions.by_name

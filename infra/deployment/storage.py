@@ -71,22 +71,26 @@ def _table(scope: Construct, name: str) -> dynamodb.CfnTable:
 class SnapshotBucket(Construct):
     """The bucket for the snapshot before each deployment, which is kept for ``days``. It stays
     when its stack is deleted. So CloudFormation generates its name, and the next stack can have
-    a new one."""
+    a new one. ``daily``: S3 leaves the daily snapshots to the function that saves them."""
 
-    def __init__(self, scope: Construct, days: int) -> None:
+    def __init__(self, scope: Construct, days: int, *, daily: bool = False) -> None:
         super().__init__(scope, "SnapshotBucket")
+        kept, unfinished = Duration.days(days), Duration.days(1)
+        rules = [
+            s3.LifecycleRule(expiration=kept, abort_incomplete_multipart_upload_after=unfinished)
+        ]
+        if daily:  # a rule cannot leave a folder out, but every other name begins with its year
+            rules = [
+                s3.LifecycleRule(prefix="2", expiration=kept),
+                s3.LifecycleRule(abort_incomplete_multipart_upload_after=unfinished),
+            ]
         bucket = s3.Bucket(
             self,
             "Bucket",
             encryption=s3.BucketEncryption.S3_MANAGED,
             block_public_access=s3.BlockPublicAccess.BLOCK_ALL,
             enforce_ssl=True,
-            lifecycle_rules=[
-                s3.LifecycleRule(
-                    expiration=Duration.days(days),
-                    abort_incomplete_multipart_upload_after=Duration.days(1),
-                )
-            ],
+            lifecycle_rules=rules,
             removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE,
         )
         accept(

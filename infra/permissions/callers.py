@@ -172,12 +172,14 @@ ROLLING = Needs(
     "TagResource UpdateService ListServiceDeployments StopServiceDeployment iam:PassRole "
     "logs:GetLogEvents states:ListExecutions DescribeExecution ecs:DescribeContainerInstances "
     "ListTasks DescribeTasks GetTaskProtection ec2:DescribeInstances ecr:DescribeImages "
-    "dynamodb:GetItem PutItem cloudformation:GetTemplate",
+    "dynamodb:GetItem PutItem cloudformation:GetTemplate lambda:GetFunction s3:ListBucket",
     note="On all services, their roles, `<name>-deploy`, the evidence log group, the table "
     "`quorumshift-*-guard` and the stack `<name>-deployment`. Without `GetTemplate` a command "
     "believes its file, and has no `--guard`. Only `stop`, which starts the rollback itself, needs "
     "those that change something; `approve`, `reject` and `resume --accept-cluster` need `PutItem` "
-    "too. With a service for each node, `replace` needs those of `deploy` instead of its own.",
+    "too. With a service for each node, `replace` needs those of `deploy` instead of its own. "
+    "With the last two, `status` and `recover` find the snapshots; `recover` also needs those of "
+    "`status`.",
 )
 """Takes the place of CodeDeploy's and the load balancer's actions for rolling deployments."""
 

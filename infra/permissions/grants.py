@@ -170,10 +170,10 @@ class Arns:
         """The ARN of an S3 bucket."""
         return self.stack.format_arn(service="s3", region="", account="", resource=bucket)
 
-    def objects(self, bucket: str) -> str:
-        """The ARN pattern of all objects in an S3 bucket."""
+    def objects(self, bucket: str, prefix: str = "") -> str:
+        """The ARN pattern of the objects in an S3 bucket whose names begin so."""
         return self.stack.format_arn(
-            service="s3", region="", account="", resource=bucket, resource_name="*"
+            service="s3", region="", account="", resource=bucket, resource_name=f"{prefix}*"
         )
 
     def bootstrap_table(self) -> str:

@@ -25,6 +25,11 @@ _LONGEST_WAIT_BY_ECS = 1380
 _LONGEST_GRACE = 3600
 _SPARE_MINUTES = 120
 """The part of a deadline that is reserved for green's start and for the handover."""
+_BACKUP = (
+    "# For a daily backup in S3, add these two. `quorumshift manual recovery` says what they need.",
+    "# snapshot_days = 30",
+    "# snapshot_daily = true",
+)
 _GUESSED = "guessed = true # TO DO: check this table, and then remove this line"
 
 
@@ -215,7 +220,10 @@ def _raft(seen: RunningService) -> tuple[str, list[str]]:
     own = registry.server_kind(seen.dialect).own_keys
     needed = (*own.drafted, *(() if seen.siblings else own.drafted_if_managed))
     lines = (one.replace("NAME", seen.name) for one in needed)
-    return "raft", [*_server_keys(seen.dialect), *lines, *unknown, *[_GUESSED] * seen.is_guessed]
+    keys = [*_server_keys(seen.dialect), *lines, *unknown, *[_GUESSED] * seen.is_guessed]
+    if seen.rolls and "raft.snapshot_days" in own.exclusive:
+        keys += _BACKUP
+    return "raft", keys
 
 
 def _server_keys(kind: str) -> Iterator[str]:

@@ -39,6 +39,7 @@ from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.install.changes import ResourceChange, StackEnding
 from quorumshift.ports.deployments import Hold
 from quorumshift.probe.questions import Finding, Left, Question
+from quorumshift.report.backups import SnapshotStatus
 from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.nodes import NodeRow
 from quorumshift.report.timeline import TimelineEntry
@@ -327,6 +328,7 @@ class _Held(TypedDict, total=False):
     due: DuePlan | None
     observeOnly: bool
     observed: str
+    snapshots: SnapshotStatus | None
 
 
 class Status(_Held):
@@ -352,6 +354,7 @@ class Status(_Held):
     ``paused``: only with rolling deployments: who has paused the deployment and why, or empty.
     ``observeOnly``: only if the guard only observes, so that nothing is guarded.
     ``observed``: only then: its report of the last deployment, or empty.
+    ``snapshots``: only with rolling deployments. ``null``: none are saved, or they are not known.
     ``due``: only with rolling deployments: the voters that AWS is going to stop.
     """
 

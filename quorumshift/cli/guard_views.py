@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.functions import error_code
+from quorumshift.cli.backups import snapshot_status, snapshots_of
 from quorumshift.cli.guard_fleet import (
     as_the_guard_sees,
     gap_of_table,
@@ -56,6 +57,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Policy
     from quorumshift.domain.logged_action import LoggedAction
     from quorumshift.domain.recovery.gaps import Gap
+    from quorumshift.domain.recovery.lone_restart import SavedSnapshot
     from quorumshift.domain.request.preview import Preview
     from quorumshift.domain.request.request import Request
     from quorumshift.guard.deployments import RollingDeployments
@@ -81,6 +83,9 @@ class GuardViews(Views):
 
     def actions(self, most: int) -> Sequence[LoggedAction]:
         return self._deployments.executor.log.newest(most)
+
+    def snapshots(self) -> Sequence[SavedSnapshot] | None:
+        return snapshots_of(self.service) if self.service.configuration.raft.snapshot_days else None
 
     def hold(self) -> Hold | None:
         return self._reader.hold()
@@ -148,6 +153,7 @@ class GuardViews(Views):
         risk = " ".join([*(f"{one}." for one in risks), *holds])
         found = {**found, "hold": to_json(hold), "risk": risk, "unlock": to_json(self._unlock)}
         record = self._deployments.newest()
+        found["snapshots"] = to_json(snapshot_status(self.service))
         found["paused"] = record.paused_by if record else ""
         if found["execution"] and "nextCommand" in found:  # somebody is ending the hold
             del found["next"], found["nextCommand"]

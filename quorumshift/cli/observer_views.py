@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.cli.backups import snapshot_status
 from quorumshift.cli.guard_fleet import as_the_guard_sees, gap_of_table
 from quorumshift.cli.guard_views import GuardViews
 from quorumshift.cli.service import tell
@@ -36,6 +37,8 @@ class ObserverViews(GuardViews):
         """``unlock`` must still release a lock that a guard has left."""
         if command in _ALLOWED:
             return ""
+        if command == "recover" and self.service.configuration.raft.snapshot_days:
+            return ""  # it only prints the steps
         services = self.service.settings.ecs_services if command == "unlock" else ()
         if any(self.service.protection.ending_within(name, math.inf) for name in services):
             return ""
@@ -60,6 +63,7 @@ class ObserverViews(GuardViews):
         nodes = tuple(replace(row, why_unlocked="") for row in nodes)
         return found | {
             "observeOnly": True,
+            "snapshots": to_json(snapshot_status(self.service)),
             "observed": report,
             "nodes": found["nodes"] and to_json(nodes),
             "risk": " ".join(f"{risk}." for risk in self._reader.risks()),

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.logged_action import LoggedAction
     from quorumshift.domain.recovery.gaps import Gap
+    from quorumshift.domain.recovery.lone_restart import SavedSnapshot
     from quorumshift.domain.request.preview import Preview
     from quorumshift.ports.deployments import Hold
     from quorumshift.report.forecast import Change, PlanPreview
@@ -60,6 +61,10 @@ class Views:
             '--actions: only the engine "rolling" logs its actions; for the steps of a blue/green '
             "deployment, run `quorumshift report`"
         )
+
+    def snapshots(self) -> Sequence[SavedSnapshot] | None:
+        """Return a guard's snapshots, newest first; ``None``: it saves none, or AWS is silent."""
+        return None
 
     def hold(self) -> Hold | None:
         """The deployment that is held now."""

@@ -122,11 +122,18 @@ class Raft:
     reconcile: bool = key(_POLICY.reconcile)
     snapshot_days: int = key(0, least=0, most=3650)
     """Save a snapshot before each deployment, and keep it so long; 0: save none."""
+    snapshot_daily: bool | None = keyword(None)
+    """Only for a guard: also save a snapshot each day. The newest of these never expires."""
     guessed: bool = keyword(False)
     """``init`` has guessed this table, so ``doctor`` fails. Remove the key once you have checked
     it."""
     options: Any = field(default=None, kw_only=True)
     """The server kind's own table, ``[raft.<dialect>]``, if it has one."""
+
+    @property
+    def daily_snapshot_days(self) -> int:
+        """For how long daily snapshots are kept; 0: none is saved."""
+        return self.snapshot_days if self.snapshot_daily else 0
 
     @property
     def recovery_ports(self) -> tuple[int, ...]:

@@ -70,6 +70,7 @@ class Settings:
     raft_peer_port: int = _copied("raft.peer_port", 2380)
     recovery_port: int = _copied("raft.recovery_port", 0)
     bootstrap_port: int = _copied("raft.bootstrap_port", 0)
+    daily_snapshot_days: int = _copied("raft.daily_snapshot_days", 0)
     raft_grpc: bool = _copied("raft.grpc", default=False)
     raft_max_learners: int = _copied("raft.max_learners", 1)
     raft_tls: str = _copied("raft.tls", TLS_OFF)

@@ -11,6 +11,7 @@ Begin with ``loop``, and then read ``decisions.routines``, which lists all that 
 ``deployments``  the same cycle for one event, such as a request or a stop; it needs no node
 ``aws``          the services, their images, the store, and the action log
 ``views``        the wording of the messages
+``backups``      the daily snapshot
 ``fitness``      whether ECS can deploy the services one node at a time
 ===============  ===========================================================================
 

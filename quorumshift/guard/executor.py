@@ -28,6 +28,7 @@ from quorumshift.guard.model.actions import (
     CheckNode,
     ClaimTurn,
     CompareCopies,
+    DeleteSnapshot,
     Deploy,
     FinishReplacement,
     ForgetBootstrap,
@@ -169,6 +170,9 @@ class Executor:
                 return ports.sequence(machine).start_after(after, kind, json.dumps(request))
             case SaveSnapshot(file, seconds):
                 return ports.snapshots.save(file, seconds, action.node)
+            case DeleteSnapshot(location):
+                ports.snapshots.store.delete(location)
+                return location
             case StopBuild(execution):
                 return ports.builds.stop(build_mark(execution))
             case Append(journal, value):

@@ -49,6 +49,7 @@ def limits_of(settings: Settings, *, compares: bool = False, promotes: bool = Fa
         votes_by_itself=settings.manages_members and promotes,
         may_scale_to_zero=settings.may_scale_to_zero,
         bootstraps=bool(settings.bootstrap_port),
+        saves_daily=bool(settings.daily_snapshot_days),
         has_checks=bool(settings.checks),
         services=len(settings.ecs_services),
     )

@@ -29,7 +29,7 @@ from quorumshift.guard.fitness import limits_of
 from quorumshift.guard.model.actions import Machine
 from quorumshift.guard.model.alerts import Trouble
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.journals import Identity, Journal, Reported, Told
+from quorumshift.guard.model.journals import Backup, Identity, Journal, Reported, Told
 from quorumshift.guard.model.knowledge import Invocation, Knowledge, OldLocks, Polled, Unread
 from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.observation import Observation
@@ -122,6 +122,14 @@ class Observer:
     def sightings(self, known: Knowledge) -> Sightings | None:
         """Read what the guard has seen while it only observed."""
         return self._store.named(Journal.SIGHTINGS).read()
+
+    def backup(self, known: Knowledge) -> Backup:
+        """Read the last daily snapshot."""
+        return self._store.named(Journal.BACKUP).read() or Backup()
+
+    def reported_backups(self, known: Knowledge) -> tuple[Told, ...]:
+        """Read when it was found or reported missing."""
+        return tuple(self._store.named(Journal.NO_BACKUP).newest_first())
 
     def older_stop(self, known: Knowledge) -> bool:
         """Read whether a command of an older release has stopped the execution's deployment."""

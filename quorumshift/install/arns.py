@@ -84,6 +84,8 @@ class GuardArns:
         names = [self._names.reconciler, self._names.pings]
         if self._configuration.schedule.enabled:
             names.append(self._names.canary)
+        if self._configuration.raft.snapshot_days:  # also to remove it
+            names.append(self._names.backup)
         return self.of("scheduler", "schedule/default/{}", *names)
 
     def tables(self) -> list[str]:

@@ -213,7 +213,7 @@ class Policies:
             "lambda:GetFunction states:DescribeStateMachine ListExecutions dynamodb:GetItem "
             "PutItem logs:GetLogEvents CreateLogStream PutLogEvents sns:GetTopicAttributes "
             "ListSubscriptionsByTopic scheduler:GetSchedule codebuild:BatchGetProjects "
-            "s3:GetBucketPublicAccessBlock",
+            "s3:GetBucketPublicAccessBlock ListBucket",
             [
                 *arns.functions(),
                 *arns.machines(),

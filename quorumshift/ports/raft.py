@@ -112,6 +112,12 @@ class SnapshotStore(Protocol):
         """The latest snapshot; ``None``: there is none. Raises ``SnapshotFailed`` and
         ``Transient``."""
 
+    def newest_first(self) -> Sequence[SavedSnapshot]:
+        """List all snapshots. Raises the same."""
+
+    def delete(self, location: str) -> None:
+        """Delete a snapshot. Raises the same."""
+
     def read(self, location: str) -> Iterator[bytes]:
         """Stream the snapshot at this location. Raises ``SnapshotFailed`` and ``Transient``."""
 

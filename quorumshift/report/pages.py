@@ -24,6 +24,7 @@ from quorumshift.domain.recovery.lone_restart import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.text import one_line
 from quorumshift.report.answers import answer_rows
+from quorumshift.report.backups import SnapshotStatus, status_text
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.reading import (
     cluster_line,
@@ -63,6 +64,7 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
     names = {row.address: row.stable_name for row in nodes if row.stable_name}
     due = from_json(DuePlan, found["due"]).text if found.get("due") else ""
     hides_last = found["deployment"] or found["execution"] or found.get("observeOnly")
+    saved = found.get("snapshots")
     rows = [
         ("service", "" if len({row.service for row in nodes} - {""}) > 1 else found["service"]),
         ("revision", _revision(found["serving"])),
@@ -79,6 +81,7 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
         ),
         ("due", named(due, names)),
         ("observed", found.get("observed")),
+        ("snapshot", saved and status_text(from_json(SnapshotStatus, saved))),
         ("risk", found.get("risk")),
         ("nodes", found["tasks"]),
         *(("locks", text) for text in lock_remarks(nodes)),

@@ -40,6 +40,8 @@ class QuorumRecovery:
     clock: Clock
     policy: Policy
     bootstrapper: Bootstrapper | None = None
+    chosen: str = ""
+    """The location of the snapshot to restore; empty: the newest."""
 
     def plan(self) -> RecoveryPlan:
         """Observe and plan, without a change. Raises ``Transient`` if AWS does not answer.
@@ -73,6 +75,9 @@ class QuorumRecovery:
             return found
         if not found.all_lost:
             return replace(found, can_be_saved=found.decision is RecoveryDecision.RESTART)
+        if self.chosen:
+            by_location = {saved.location: saved for saved in self.snapshots.newest_first()}
+            return plan_restore(found, seen, data, by_location.get(self.chosen))
         return plan_restore(found, seen, data, self.snapshots.newest())
 
     def recover(self, way: str, seconds: float) -> Recovered:

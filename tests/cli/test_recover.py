@@ -140,6 +140,26 @@ def test_the_data_of_the_voter_are_saved_before_it_starts_again(
     assert restart.asked == [B1]
 
 
+def test_a_snapshot_after_a_loss_is_restored_only_with_a_warning_and_another_can_be_chosen(
+    world, kept, monkeypatch, capsys
+):
+    good = "s3://kept/daily/1/1.db"
+    kept.saved |= {good: b"data", "s3://kept/daily/2/2.db": b"none"}
+    monkeypatch.setattr("quorumshift.cli.views.Views.snapshots", lambda _: kept.newest_first())
+    chosen = ["recover", "--confirm", "sample", "--snapshot", good, "--output", "json"]
+    assert main(chosen) == 2
+    assert "a voter still has its data" in capsys.readouterr().err
+    world.lose(B1)
+    world.sleep(20)
+    assert main(["recover"]) == 4
+    said = capsys.readouterr().err
+    assert "It may be of an emptied cluster" in said
+    assert f"--snapshot {good}" in said
+    assert main(chosen) == 0
+    recovered = fitting("recover", capsys.readouterr().out)
+    assert (recovered["done"], recovered["plan"]["snapshot"]["location"]) == (True, good)
+
+
 def test_if_they_cannot_be_saved_nothing_changes(
     restart: MemoryRestart,
     kept: MemorySnapshots,

@@ -21,6 +21,7 @@ from quorumshift.guard.model.notifications import (
     Notify,
     Over,
     QuorumLost,
+    SnapshotMissing,
     UnlockChanged,
     Waits,
 )
@@ -74,6 +75,7 @@ def test_each_message_has_a_wording():
         FailedLate(Watch("r-1", 2000), "s1 is down.", "look"),
         Over(alerts.OUTAGE, 900),
         DeploymentSeen("It has ended.", lost_quorum=True),
+        SnapshotMissing("S3 refused it"),
         NodesDue("AWS retires s1."),
     ]
     unworded = {kind.__name__ for kind in Notify.__subclasses__()} - {"Publish"}

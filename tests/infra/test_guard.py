@@ -122,7 +122,16 @@ def test_only_what_the_configuration_uses_is_created():
     assert "keeper-handover" in {one["StateMachineName"] for one in static.of(MACHINE).values()}
     assert "one-handover" in {one["StateMachineName"] for one in managed.of(MACHINE).values()}
     schedules = [len(one.of("AWS::Scheduler::Schedule")) for one in (static, largest)]
-    assert schedules == [2, 3]
+    assert schedules == [2, 4]
+
+
+def test_s3_expires_no_daily_snapshot_and_the_function_can_delete_no_other():
+    template = guard(GUARDS_NINE)
+    rules = template.one("AWS::S3::Bucket")["LifecycleConfiguration"]["Rules"]
+    (prefix,) = (rule["Prefix"] for rule in rules if "ExpirationInDays" in rule)
+    assert [name.startswith(prefix) for name in ("2027-01-15/a.db", "daily/a")] == [True, False]
+    (deletable,) = granted(template, "save-snapshot")["s3:DeleteObject"]
+    assert deletable.endswith("/daily/*")
 
 
 def test_the_teams_group_only_admits_the_functions_and_not_even_that_if_they_have_a_group():

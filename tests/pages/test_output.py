@@ -15,6 +15,7 @@ from quorumshift.domain.messages import guard
 from tests.adapters.aws.api import refusal
 from tests.cli.test_adoption import run
 from tests.engines.rolling.accounts import RollingAccount
+from tests.engines.rolling.saving import saving
 from tests.engines.rolling.terminal import Terminal
 from tests.engines.rolling.test_overruling import hang
 from tests.pages.blocks import ROOT, blocks, is_excerpt, shown
@@ -68,6 +69,14 @@ def after(*deeds, shape="static", faults=""):
     return play
 
 
+def emptied(lines, folder):
+    with saving(folder) as (at, data):
+        at.wait(700)
+        data.entries = 0
+        at.run(4, lines[0])
+    return [at.printed.partition("\n")[2]]
+
+
 def hangs(*numbers):
     return lambda at: hang(at, *(f"node-{number}" for number in numbers))
 
@@ -112,6 +121,7 @@ SITUATIONS = {
     (RUNBOOK, "The quorum is lost", "status"): after(hangs(2, 3), 60),
     (RUNBOOK, "A hotfix must go out now", "resume"): after(DEPLOYS, 120),
     (RUNBOOK, "A hotfix must go out now", "status"): after(hangs(1, 2, 3), DEPLOYS, 120),
+    (RUNBOOK, "The data are lost", "recover"): emptied,
     (RUNBOOK, "The guard is broken", "status"): after(hangs(1, 2, 3), 60),
     ("docs/deploy.md", "A bad version", "watch"): guarded(deploying_for=1, faults=CRASHES, code=3),
 }
@@ -143,7 +153,8 @@ def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tm
         assert at.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
     named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
     found = sections((ROOT / RUNBOOK).read_text())
-    assert [*found] == ["runbook", *named, "restore-the-cluster", guard.HOTFIX, guard.BROKEN]
+    restores = ("restore-the-cluster", "the-data-are-lost", guard.NO_SNAPSHOT)
+    assert [*found] == ["runbook", *named, *restores, guard.HOTFIX, guard.BROKEN]
 
 
 @pytest.mark.parametrize(

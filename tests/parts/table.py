@@ -124,7 +124,12 @@ UNIT = (
 OTHERS = (
     Row("simulation", r"^tests/crash/", BACKGROUND),
     Row("simulation", r"^tests/engines/rolling/test_observing", BACKGROUND, together),
-    Row("simulation", r"^tests/engines/rolling/test_(bad_days|commands)", BACKGROUND, together),
+    Row(
+        "simulation",
+        r"^tests/engines/rolling/test_(backups|bad_days|commands)",
+        BACKGROUND,
+        together,
+    ),
     Row("models", r"^tests/domain/", BACKGROUND),
     Row("models", r"^tests/(config/|usecases/|workflows/|report/test_)", BACKGROUND, together),
     Row("opentofu", r"^tests/clients/test_(opentofu|bad_versions|chain)", 0.65, by_test),

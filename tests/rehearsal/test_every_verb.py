@@ -116,6 +116,7 @@ def while_nothing_runs(stage: Stage) -> None:
     assert stage.json(0, "verify")["busy"] == ""
     page, _ = stage.run(0, "recover", "--confirm", "sample", "--no-snapshot", *profile)
     assert page == "3 of 3 voters answer, and they are a quorum.\n"
+    assert "not known as a snapshot" in stage.run(2, "recover", "--snapshot", "s3://a/b")[1]
     assert stage.json(0, "recover")["plan"]["decision"] == "nothing"
     page, _ = stage.run(0, "plan", *profile)
     assert page.startswith("No deployment is under way, so this plan assumes 3 new tasks.")
@@ -587,7 +588,7 @@ STEPS = (
             f"doctor --all {USUAL}",
             f"status {USUAL}",
             f"verify {USUAL}",
-            f"recover --confirm --no-snapshot {USUAL}",
+            f"recover --confirm --no-snapshot --snapshot {USUAL}",
             f"plan --goal --observation {USUAL}",
         ),
         marks=SEAM,

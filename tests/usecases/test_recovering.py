@@ -83,10 +83,11 @@ class MemorySnapshots:
         return name, len(self.saved[name])
 
     def newest(self) -> SavedSnapshot | None:
-        if not self.saved:
-            return None
-        name, data = list(self.saved.items())[-1]
-        return SavedSnapshot(name, "2026-12-21 04:00 UTC", len(data))
+        return next(iter(self.newest_first()), None)
+
+    def newest_first(self) -> list[SavedSnapshot]:
+        files = reversed(self.saved.items())
+        return [SavedSnapshot(name, "2026-12-21 04:00 UTC", len(data)) for name, data in files]
 
     def read(self, location: str) -> Iterator[bytes]:
         yield self.saved[location]

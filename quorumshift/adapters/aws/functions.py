@@ -148,10 +148,15 @@ class RecoverFunction:
     """Recovers a lost quorum through the functions ``Recover`` and ``SaveSnapshot``."""
 
     def __init__(
-        self, lambdas: Any, names: Names, tell: Callable[[str], None] = lambda _: None
+        self,
+        lambdas: Any,
+        names: Names,
+        tell: Callable[[str], None] = lambda _: None,
+        snapshot: str = "",
     ) -> None:
         """``lambdas``: a client that waits for as long as the function may run. ``tell``:
-        notifies the operator of a wait."""
+        notifies the operator of a wait. ``snapshot``: the one to restore; empty: the newest."""
+        self._choice = {"snapshot": snapshot} if snapshot else {}
         self._tell = tell
         self._lambdas = lambdas
         self._names = names
@@ -177,7 +182,7 @@ class RecoverFunction:
 
     def _recover(self, request: dict[str, str]) -> Recovered:
         try:
-            answer = self._call(RECOVER, json.dumps(request))
+            answer = self._call(RECOVER, json.dumps(request | self._choice))
         except ObservationFailed as failure:
             if error_code(failure) != "TooManyRequestsException":
                 raise

@@ -45,6 +45,10 @@ class SnapshotBucket:
 
     def newest(self) -> SavedSnapshot | None:
         """See ``ports.SnapshotStore``."""
+        return next(iter(self.newest_first()), None)
+
+    def newest_first(self) -> list[SavedSnapshot]:
+        """See ``ports.SnapshotStore``."""
         try:
             there = every(
                 self._s3.list_objects_v2,
@@ -54,16 +58,25 @@ class SnapshotBucket:
                 optional=True,
                 Bucket=self._bucket,
             )
-            last = max(there, key=lambda each: each["LastModified"], default=None)
+            files = sorted(there, key=lambda file: file["LastModified"])
         except ClientError as error:
             raise _unreadable(f"s3://{self._bucket}", error) from error
-        if last is None:
-            return None
-        return SavedSnapshot(
-            location=f"s3://{self._bucket}/{last['Key']}",
-            saved_at=f"{last['LastModified'].astimezone(UTC):%Y-%m-%d %H:%M} UTC",
-            size=last["Size"],
-        )
+        return [
+            SavedSnapshot(
+                location=f"s3://{self._bucket}/{file['Key']}",
+                saved_at=f"{file['LastModified'].astimezone(UTC):%Y-%m-%d %H:%M} UTC",
+                size=file["Size"],
+            )
+            for file in reversed(files)
+        ]
+
+    def delete(self, location: str) -> None:
+        """See ``ports.SnapshotStore``."""
+        name = location.removeprefix(f"s3://{self._bucket}/")
+        try:
+            self._s3.delete_object(Bucket=self._bucket, Key=name)
+        except ClientError as error:
+            raise SnapshotFailed(f"S3 has not deleted {location}: {message(error)}") from error
 
     def read(self, location: str) -> Iterator[bytes]:
         """See ``ports.SnapshotStore``."""

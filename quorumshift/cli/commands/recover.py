@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed
@@ -14,10 +16,14 @@ from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.functions import RecoverFunction
-    from quorumshift.domain.recovery.lone_restart import Recovered, RecoveryPlan
+    from quorumshift.domain.recovery.lone_restart import Recovered, RecoveryPlan, SavedSnapshot
 
 DONE = 0
 """The exit code if the cluster has a quorum, restored or not. Others: ``ExitCode``."""
+_LAST_RESORT = (
+    "Restore only if the data are lost or damaged. A node or a volume that still has them is newer "
+    "than any snapshot."
+)
 _LONGEST_SECONDS = 900
 """The longest that a Lambda function may run."""
 
@@ -29,7 +35,8 @@ def add_to(command: Any) -> None:
         "voter can start again as a cluster of its own, or none is left and there is a snapshot, "
         "ask you twice, do it, and have the other tasks join. If no data are left at all, offer a "
         "new, empty cluster (`raft.bootstrap_port`). Nothing changes while a quorum may still be "
-        "there."
+        "there. If it cannot restore a guarded cluster itself, name the snapshot, and print the "
+        "server's own steps."
     )
     command.epilog = (
         "exit codes: 0 there is a quorum, again or still; 1 the state of the cluster could not be "
@@ -46,6 +53,12 @@ def add_to(command: Any) -> None:
         action="store_true",
         help="start the voter again without saving its data before",
     )
+    command.add_argument(
+        "--snapshot",
+        metavar="LOCATION",
+        default="",
+        help="for a guard: the snapshot to restore, as s3://BUCKET/KEY",
+    )
     add_options(command)
     command.set_defaults(run=run)
 
@@ -57,20 +70,37 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.adapters.aws.functions import RecoverFunction
-    from quorumshift.domain.recovery.lone_restart import RecoveryDecision
+    from quorumshift.report.backups import cautions
 
-    if service.configuration.membership == STATIC:
+    snapshots = service.views.snapshots()
+    if options.snapshot and options.snapshot not in [saved.location for saved in snapshots or ()]:
         raise InvalidRequest(
-            "cluster.membership is static, so quorumshift changes no members; start the lost nodes "
-            "again under their ids, or follow the server's own guide to recovery"
+            f"--snapshot: {options.snapshot} is not known as a snapshot of a guard of this "
+            "service; without the option, `recover` names one if there is any"
         )
+    if service.settings.observe_only:
+        return _leave_to_operator(service, _observed_plan(service), snapshots or (), options)
+    if service.configuration.membership == STATIC:
+        if not snapshots:
+            raise InvalidRequest(
+                "cluster.membership is static, so quorumshift changes no members, and it knows of "
+                "no snapshot; start the lost nodes again under their ids, or follow the server's "
+                "own guide to recovery"
+            )
+        return _leave_to_operator(service, _observed_plan(service), snapshots, options)
     lambdas = service.account.client("lambda", _LONGEST_SECONDS)
-    function = RecoverFunction(lambdas, service.names, tell)
+    function = RecoverFunction(lambdas, service.names, tell, options.snapshot)
     found = function.plan()
     if not found.plan.way:
-        _show(options, found)
-        nothing = found.plan.decision is RecoveryDecision.NOTHING
-        return DONE if nothing else ExitCode.REFUSED
+        return _leave_to_operator(service, found.plan, snapshots or (), options)
+    if options.snapshot not in ("", found.plan.way):
+        raise InvalidRequest(
+            "--snapshot: a voter still has its data, or the guard is of an earlier release; leave "
+            "the option out to see what can be done"
+        )
+    if snapshots and (chosen := found.plan.snapshot) and chosen in snapshots:
+        costs = (*found.plan.costs, *cautions(chosen, snapshots))
+        found = replace(found, plan=replace(found.plan, costs=costs))
     if (refused := _asked(service.names.root, found.plan, options)) is not None:
         if options.output == "json":
             _show(options, found)
@@ -78,6 +108,45 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if found.plan.can_be_saved and not options.no_snapshot:
         _save(function, found.plan.address)
     return _recover(function, found.plan, options)
+
+
+def _observed_plan(service: Service) -> RecoveryPlan:
+    """Say whether the guarded cluster has a quorum. The steps must show without the functions."""
+    from quorumshift.domain.cluster.health import health_of
+    from quorumshift.domain.recovery.lone_restart import RecoveryDecision, RecoveryPlan
+
+    try:
+        cluster = service.observe_at_once.look(None).cluster
+    except ObservationFailed as error:
+        return RecoveryPlan(RecoveryDecision.BY_HAND, f"The nodes cannot be observed: {error}.")
+    if cluster.unsupported:
+        return RecoveryPlan(RecoveryDecision.BY_HAND, " ".join(cluster.unsupported))
+    if cluster.membership_unknown or not health_of(cluster, service.policy).leader:
+        return RecoveryPlan(RecoveryDecision.BY_HAND, "No quorum answers.")
+    return RecoveryPlan(RecoveryDecision.NOTHING, "The cluster has a quorum.")
+
+
+def _leave_to_operator(
+    service: Service,
+    plan: RecoveryPlan,
+    snapshots: Sequence[SavedSnapshot],
+    options: argparse.Namespace,
+) -> int:
+    """Show a plan that no function carries out, with the snapshot and the server's own steps."""
+    from quorumshift.cli.backups import restore_steps
+    from quorumshift.domain.recovery.lone_restart import ManualRestore, Recovered, RecoveryDecision
+    from quorumshift.report.backups import best_of, cautions
+
+    restore = None
+    if snapshots:
+        best = best_of(snapshots, daily=bool(service.configuration.raft.snapshot_daily))
+        chosen = next((saved for saved in snapshots if saved.location == options.snapshot), best)
+        restore = ManualRestore(chosen, cautions(chosen, snapshots), ())
+        if options.snapshot or plan.decision is RecoveryDecision.BY_HAND:
+            steps = restore_steps(service, chosen)
+            restore = ManualRestore(chosen, (*restore.cautions, _LAST_RESORT), steps)
+    _show(options, Recovered(plan, by_hand=restore))
+    return DONE if plan.decision is RecoveryDecision.NOTHING else ExitCode.REFUSED
 
 
 def _save(function: RecoverFunction, address: str) -> None:
@@ -134,8 +203,11 @@ def _show(options: argparse.Namespace, found: Recovered) -> None:
 
 
 def _page(found: Recovered) -> str:
+    from quorumshift.report.backups import restore_page
     from quorumshift.report.pages import recovery_page
 
+    if found.by_hand:
+        return f"{recovery_page(found.plan)}\n\n{restore_page(found.by_hand)}"
     if not found.done:
         return recovery_page(found.plan)
     if not found.plan.address:

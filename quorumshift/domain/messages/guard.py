@@ -18,6 +18,7 @@ BROKEN = "the-guard-is-broken"
 """The sections of docs/runbook.md."""
 NO_WRITES = "The cluster does NOT serve: it has no quorum."
 _NOT_KNOWN = "Whether the cluster serves is not known here."
+NO_SNAPSHOT = "the-daily-snapshot-has-failed"
 _OPERATING = (
     "approve deploy doctor history pause plan recover reject replace report resume rollback status "
     "stop uninstall unlock verify watch"

@@ -88,6 +88,28 @@ class RecoveryPlan:
 
 
 @dataclass(frozen=True, slots=True)
+class ManualStep:
+    """One step of a restore by hand."""
+
+    text: str
+    """What to do, and where."""
+    commands: tuple[str, ...] = ()
+    """The lines for a shell."""
+
+
+@dataclass(frozen=True, slots=True)
+class ManualRestore:
+    """How the operator restores a guarded cluster."""
+
+    snapshot: SavedSnapshot
+    """What to restore."""
+    cautions: tuple[str, ...]
+    """Why another snapshot, or none, may be better."""
+    steps: tuple[ManualStep, ...]
+    """Empty: there may be a quorum, and the operator has chosen no snapshot."""
+
+
+@dataclass(frozen=True, slots=True)
 class Recovered:
     """The result of a recovery."""
 
@@ -97,6 +119,8 @@ class Recovered:
     """Whether the task leads a cluster of its own now."""
     next: str = ""
     """How the other tasks join it."""
+    by_hand: ManualRestore | None = None
+    """Only for a guard with a snapshot that ``recover`` does not restore itself."""
 
 
 def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | None) -> RecoveryPlan:
@@ -208,6 +232,8 @@ def snapshot_name(time: str, address: str) -> str:
 def _origin(snapshot: SavedSnapshot) -> str:
     """Who saved a snapshot. Unless ``recover`` did, the file is named after its execution."""
     name = snapshot.location.rpartition("/")[2].removesuffix(".db")
+    if "/daily/" in snapshot.location:
+        return "It is a daily snapshot."
     if re.fullmatch(snapshot_name("[0-9]{6}", ".+"), name):
         return "An earlier `quorumshift recover` saved it."
     return (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from quorumshift.config import adopt
+from quorumshift.config import adopt, choices
 from quorumshift.config.keys import STATIC, Layout, OwnKeys, keys_of
 from quorumshift.domain.handover.lock_record import MOST_MINUTES
 from quorumshift.names import Names
@@ -71,6 +71,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     _check_deployment(configuration, origin)
     _check_cluster(configuration, origin)
     _check_topic(configuration, origin)
+    _check_snapshots(configuration, origin)
     adopt.check_without_balancer(configuration, origin)
     if configuration.deployment.observe_only:
         if not configuration.adopt.service:
@@ -92,6 +93,16 @@ def _refuse_unused(
                 default = _DEFAULTS.get(dotted, declared.default)
                 if wanted in ("*", name) and getattr(values, name) != default:
                     origin.refuse(dotted, f"has no effect {when}: {why}; remove the key")
+
+
+def _check_snapshots(configuration: Configuration, origin: Origin) -> None:
+    raft = configuration.raft
+    if not raft.snapshot_daily or raft.snapshot_days:
+        return
+    why = "needs raft.snapshot_days; add snapshot_days = 30, or remove this key"
+    if "raft.snapshot_days" not in choices.kind_rules(raft.dialect).own_keys.exclusive:
+        why = "cannot be used: quorumshift takes no snapshot of this server; use its own backup"
+    origin.refuse("raft.snapshot_daily", why)
 
 
 def _check_deployment(configuration: Configuration, origin: Origin) -> None:
@@ -166,6 +177,7 @@ KEYS = OwnKeys(
         "adopt.other_roles": "only it deploys one service for each node",
         "adopt.other_security_groups": "only it deploys one service for each node",
         "notifications.topic": "only its messages say which guard sends them",
+        "raft.snapshot_daily": "only a guard saves daily snapshots",
         "names.by_guard": "only it has a guard",
         "environment.cloudformation_role": "only it is installed by `quorumshift install`",
         "environment.upload_key": "only it is installed by `quorumshift install`",

@@ -177,6 +177,8 @@ def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
                     extra[name] += (READ_INSTANCES, "ec2:DescribeInstances")
     if configuration.adopt.vpc:  # its routes are not ours
         extra[RELEASE_LOCKS] = (ASK_OBSERVE,)
+    if configuration.raft.snapshot_daily:
+        extra[SAVE_SNAPSHOT] += (WRITE_STATE,)
     if configuration.alarms.own:
         for name in ("CreateDeployment", "PollDeployment", "NotifyFailed"):
             extra[name] += ("cloudwatch:DescribeAlarms",)

@@ -33,7 +33,7 @@ from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.text import one_line
 from quorumshift.guard.decisions import older
 from quorumshift.guard.model.alerts import Trouble
-from quorumshift.guard.model.journals import Identity, Journal, Reported, Told
+from quorumshift.guard.model.journals import Backup, Identity, Journal, Reported, Told
 from quorumshift.guard.model.record import Record
 from quorumshift.guard.model.sightings import Sightings
 from quorumshift.guard.model.state import Migration, State
@@ -51,6 +51,8 @@ _NO_LOG_SECONDS = 60.0
 """For so long the audit trail is left out after it has not answered, which takes seconds."""
 _JOURNALS: dict[Journal, tuple[type, int, bool]] = {
     Journal.IDENTITY: (Identity, 1, True),
+    Journal.BACKUP: (Backup, 1, False),
+    Journal.NO_BACKUP: (Told, 1, False),
     Journal.DONE: (str, 1, True),
     Journal.EMPTIED: (float, 1, False),
     Journal.TURN: (float, 2, False),

@@ -32,9 +32,15 @@ def identity_of(facts: Facts) -> Identity | None:
     cluster = facts.observation
     healthy = facts.health.healthy
     whole = facts.known and not cluster.unsupported and len(healthy) >= facts.policy.minimum_voters
-    if not whole or cluster.declared or (report := facts.leader.report) is None:
+    return identity_by_leader(facts) if whole and not cluster.declared else None
+
+
+def identity_by_leader(facts: Facts) -> Identity | None:
+    """Return the identity of a cluster, healthy or not; ``None``: no leader answers."""
+    leader = facts.health.leader
+    if leader is None or (report := leader.report) is None:
         return None
-    members = tuple(sorted(str(node.raft_id) for node in cluster.voters))
+    members = tuple(sorted(str(node.raft_id) for node in facts.observation.voters))
     return Identity(report.cluster, members, _log_position(facts, report, report.applied_index))
 
 

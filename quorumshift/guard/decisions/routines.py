@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.guard.decisions.duties import (
     all_clear,
+    backups,
     deployment,
     idle,
     observing,
@@ -117,6 +118,8 @@ SCHEDULE = Routine(
         reports.measure_tolerance,
         idle.store_log_position,
         idle.finish_replacement,
+        backups.end_series,
+        backups.report_missing,
     )
 )
 
@@ -132,7 +135,14 @@ OBSERVE = Routine(
 """What a guard that only observes does in place of ``EVENT``."""
 
 OBSERVE_ON_SCHEDULE = Routine(
-    (*OBSERVE.duties, observing.report_other_ends, reports.measure_tolerance), takes_steps=False
+    (
+        *OBSERVE.duties,
+        observing.report_other_ends,
+        reports.measure_tolerance,
+        backups.end_series,
+        backups.report_missing,
+    ),
+    takes_steps=False,
 )
 
 OBSERVE_CLOSELY = Routine(

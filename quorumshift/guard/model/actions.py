@@ -214,6 +214,14 @@ class SaveSnapshot(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class DeleteSnapshot(Action):
+    """Delete a daily snapshot."""
+
+    name = "delete snapshot"
+    location: str
+
+
+@dataclass(frozen=True, slots=True)
 class StopBuild(Action):
     """Stop the build of this execution (ARN). Its value is the build's id, if it still ran."""
 

@@ -84,6 +84,12 @@ HELD = Kind("held", Severity.WARNING, ("held", STILL_HELD), all_clear="the hold 
 NODES_DUE = Kind(
     "nodes-due", Severity.WARNING, ("voters must be replaced",), all_clear="no voter is due"
 )
+NO_SNAPSHOT = Kind(
+    "no-snapshot",
+    Severity.WARNING,
+    ("the daily snapshot has failed",),
+    all_clear="no daily snapshot is missing",
+)
 KINDS = (
     OUTAGE,
     Kind(
@@ -96,6 +102,7 @@ KINDS = (
     NOT_GUARDED,
     HELD,
     NODES_DUE,
+    NO_SNAPSHOT,
     Kind("unlocked", Severity.WARNING, ("nodes are unlocked",), all_clear="the guard is back"),
     Kind("approval", Severity.WARNING, ("waits for your approval",)),
     Kind("waits", Severity.WARNING, ("waits", "can spare no node")),

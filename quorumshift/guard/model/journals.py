@@ -24,6 +24,8 @@ class Journal(StrEnum):
     """When a reconciler is going to observe for all events until then, and its random number."""
     UNLOCKS = "unlocks"
     SIGHTINGS = "sightings"
+    BACKUP = "backup"
+    NO_BACKUP = "noBackup"
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +39,18 @@ class Identity:
     log: tuple[int, ...] = ()
     """How far its log was applied. Every later leader has these entries (dissertation, section
     3.6.1). A server that counts the entries of each term anew has the term first."""
+
+
+@dataclass(frozen=True, slots=True)
+class Backup:
+    """The last daily snapshot: ``at`` which time it began, and ``of`` which cluster it is."""
+
+    series: str = ""
+    """See ``retention``. Empty: the next one begins a series."""
+    at: float = 0.0
+    of: Identity = Identity()
+    error: str = ""
+    """Why the last try since then has failed."""
 
 
 @dataclass(frozen=True, slots=True)

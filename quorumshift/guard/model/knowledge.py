@@ -21,7 +21,7 @@ from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.guard.model.alerts import Trouble
 from quorumshift.guard.model.cache import Applied, Cache
-from quorumshift.guard.model.journals import Identity, Reported, Told
+from quorumshift.guard.model.journals import Backup, Identity, Reported, Told
 from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.moves import Decision, Move
 from quorumshift.guard.model.observation import Limits, Observation
@@ -186,6 +186,8 @@ class Knowledge:
     done_after = Reading[str | None]()
     emptied_at = Reading[float | None]()
     sightings = Reading[Sightings | None]()
+    backup = Reading[Backup]()
+    reported_backups = Reading[tuple[Told, ...]]()
     older_stop = Reading[bool]()
     older_acceptance = Reading[bool]()
 

@@ -91,6 +91,13 @@ class HealthChanged(Notify):
 
 
 @dataclass(frozen=True, slots=True)
+class SnapshotMissing(Notify):
+    """The daily snapshot has failed."""
+
+    cause: str
+
+
+@dataclass(frozen=True, slots=True)
 class FailedLate(Notify):
     """A voter has failed during the watch. ``advice``: for the case that there is no way back."""
 

@@ -39,6 +39,7 @@ class Limits:
     """Whether we remove members, and the Raft promotes new ones."""
     may_scale_to_zero: bool = False
     bootstraps: bool = False
+    saves_daily: bool = False
     has_checks: bool = False
     services: int = 1
     """How many are configured."""

@@ -31,6 +31,7 @@ from quorumshift.guard.decisions.labels import labels_of, names_of
 from quorumshift.guard.decisions.verdict import NOTHING_TO_UNDO
 from quorumshift.guard.model.alerts import (
     NO_QUORUM,
+    NO_SNAPSHOT,
     NODES_FAIL,
     OBSERVED,
     OBSERVED_OUTAGE,
@@ -49,6 +50,7 @@ from quorumshift.guard.model.notifications import (
     Notify,
     Over,
     QuorumLost,
+    SnapshotMissing,
     UnlockChanged,
     Waits,
 )
@@ -58,6 +60,7 @@ from quorumshift.guard.model.services import Services, copies_text, running_text
 from quorumshift.guard.model.unlocking import Unlock
 
 _SECTIONS = {
+    guard.NO_SNAPSHOT: NO_SNAPSHOT.titles,
     guard.ROLLED_BACK: ("rolling back", "rolled back", "stopping", "held", STILL_HELD),
     guard.WAITS: (
         "waits",
@@ -116,6 +119,14 @@ class GuardMessages(Messages):
         )
         commands = (Command("quorumshift resume", "end that now"), STATUS)
         return self._compose("nodes are unlocked", DeployState(), text, commands)
+
+    def snapshot_missing(self, cause: str) -> Notification:
+        """Report that the daily snapshot has failed."""
+        text = (
+            f"The daily snapshot has failed: {cause.rstrip('. ')}. It is tried again each hour, "
+            "and no earlier one expires meanwhile."
+        )
+        return self._compose(NO_SNAPSHOT.titles[0], DeployState(), text, (STATUS,))
 
     def relocked(self, unlock: Unlock) -> Notification:
         """Report that an unlock has ended."""
@@ -248,6 +259,8 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
             text = f"{text} Next: {advice or f'to guard the cluster, {HOW_TO_GUARD}'}."
             title = OBSERVED_OUTAGE if lost_quorum else OBSERVED
             return compose(sender, title, DeployState(), text, (STATUS,))
+        case SnapshotMissing(cause):
+            return messages.snapshot_missing(cause)
         case NodesDue(text):
             return notice.nodes_due(sender, text)
     raise TypeError(f"there is no message {type(action).__name__}")

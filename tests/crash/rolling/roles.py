@@ -35,6 +35,7 @@ def _granted(per_node, managed, observes):
         "deployment.observe_only": observes,
         "alarms.own": ["errors"],
         "raft.snapshot_days": 7,
+        "raft.snapshot_daily": True,
         "build.repository": "https://github.com/example/sample",
     }
     if managed and not per_node:

@@ -8,6 +8,7 @@ import re
 import pytest
 
 from quorumshift.config import load
+from quorumshift.config.reading import as_stored
 from tests.cli.accounts import ACCOUNT, BALANCER, BLUE, ECR, NIGHTLY, OTHER, schedule
 from tests.cli.test_adoption import run
 from tests.engines.rolling.accounts import RollingAccount
@@ -34,6 +35,13 @@ def behind(kind, *targets):
         account.services["ledger"]["loadBalancers"] = [*targets]
 
     return change
+
+
+def test_the_draft_offers_a_daily_snapshot_and_stores_no_new_key_without_it(file):
+    assert RollingAccount("ledger").init(file, "main/ledger") == (0, "")
+    assert "snapshot_daily" not in as_stored(load(file))
+    file.write_text(file.read_text().replace("# snapshot_da", "snapshot_da"))
+    assert load(file).raft.daily_snapshot_days == 30
 
 
 def on_ec2(account):

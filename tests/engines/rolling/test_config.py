@@ -57,6 +57,7 @@ def test_a_file_needs_nothing_about_a_load_balancer(file, keys, caplog):
     [
         ("deployment.config", "all-at-once", {}, "shifts no traffic"),
         ("deployment.termination_wait_minutes", 5, {}, "as soon as its lock is released"),
+        ("raft.snapshot_daily", True, {}, "needs raft.snapshot_days"),
         ("raft.bake_before_majority", True, {}, "before-handover"),
         ("load_balancer.plain_http", True, {}, "no load balancer"),
         ("adopt.blue_target_group", GROUP, {}, "no load balancer"),

@@ -17,6 +17,7 @@ from quorumshift.servers.autopilot.nodes import NO_VOTE
 from tests.servers import test_contract as contract
 from tests.servers.autopilot.cluster import AUTOPILOT, MANAGEMENT, program
 from tests.servers.bench import ids, leader, persist, standings, until
+from tests.servers.test_restore_steps import script
 
 
 @pytest.mark.parametrize(
@@ -164,6 +165,21 @@ def test_a_server_is_replaced_with_tls_and_the_least_rights(start, name, tmp_pat
     assert b"before" in gzip.decompress(saved.read_bytes())
     inspect = ["operator"] * (name == "nomad") + ["snapshot", "inspect", saved]
     subprocess.run([program(name), *inspect], check=True, capture_output=True)
+
+
+@pytest.mark.slow
+def test_the_command_that_recover_prints_restores_a_snapshot(start, name, tmp_path):
+    bench = start(name, size=1)
+    (at,) = bench.voters
+    until(bench, "a write", lambda: bench.write("key", "saved", at))
+    source = AutopilotSnapshots(bench.kind, bench.port, Access())
+    (tmp_path / "snapshot.db").write_bytes(b"".join(source.snapshot(at, 9)))
+    assert bench.write("key", "damaged", at)
+    variables = dict.fromkeys(("CONSUL_HTTP_ADDR", "NOMAD_ADDR"), f"http://{at}:{bench.port}")
+    tool, *words = script(name).split()
+    variables["CHECKPOINT_DISABLE"] = "1"
+    subprocess.run([program(tool), *words], cwd=tmp_path, env=variables, check=True)
+    until(bench, "the saved value", lambda: bench.read("key", at) == "saved")
 
 
 @pytest.mark.slow

@@ -16,6 +16,7 @@ from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
 from quorumshift.servers.vault.client import RAFT, VaultClient
 from quorumshift.servers.vault.config import Login
 from tests.servers.bench import ids, leader, until
+from tests.servers.test_restore_steps import script
 from tests.servers.vault.cluster import POLICY, TLS_NAME, VaultBench, program
 
 slow = pytest.mark.slow
@@ -152,7 +153,7 @@ def test_a_snapshot_restores_into_a_new_cluster_and_a_sealed_vault_is_refused(
     fresh.found(1)
     (at,) = fresh.voters
     assert fresh.write("key", "saved", at)
-    saved = tmp_path / "saved.snap"
+    saved = tmp_path / "snapshot.db"
     saved.write_bytes(b"".join(fresh.client(fresh.token).snapshot(at, 30)))
     with pytest.raises(SnapshotFailed, match=f"refuses our token for {RAFT}/snapshot"):
         list(fresh.client(fresh.token_with(without("raft/snapshot"))).snapshot(at, 30))
@@ -162,8 +163,8 @@ def test_a_snapshot_restores_into_a_new_cluster_and_a_sealed_vault_is_refused(
         (target,) = new.voters
         variables = {"VAULT_ADDR": f"http://{target}:8200", "HOME": str(tmp_path)}
         variables["VAULT_TOKEN"] = new.root.access.known.token
-        command = [program(), "operator", "raft", "snapshot", "restore", saved]
-        subprocess.run(command, env=variables, check=True, capture_output=True)
+        command = [program(), *script("vault").split()[1:]]
+        subprocess.run(command, cwd=tmp_path, env=variables, check=True, capture_output=True)
         new.root, new.control = fresh.root, fresh.control  # the old cluster's tokens count now
         until(new, "the saved value", lambda: new.read("key", target) == "saved")
         new.wait_healthy(target)

@@ -1,6 +1,7 @@
 """Snapshots from the AdminServer of real servers under the launcher."""
 
 import contextlib
+import subprocess
 from dataclasses import replace
 
 import pytest
@@ -19,6 +20,7 @@ from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 from quorumshift.servers.zookeeper.snapshots import AdminServer
 from tests.rehearsal.fleet import until
 from tests.servers.bench import leader
+from tests.servers.test_restore_steps import script
 from tests.servers.zookeeper.cluster import PORT, Ensemble, needs_zookeeper, whole_class_path
 from tests.servers.zookeeper.test_launcher import Tasks
 
@@ -79,10 +81,12 @@ def test_a_snapshot_restores_into_a_standalone_server(tasks, tmp_path, monkeypat
         alone.configure(at, "1", {}, f"clientPort={PORT}", f"clientPortAddress={at}", *admin)
         alone.start(at)
         until(lambda: alone.write("saved", "not yet", at))
-        security = replace(access.security, token=f"digest {USER.username}:{USER.password}")
-        upload = http.Upload(len(saved), [saved])
-        with http.request(at, ADMIN_PORT, "/commands/restore", upload, 60, security) as response:
-            assert response.status == 200
+        (tmp_path / "snapshot.db").write_bytes(saved)
+        variables = {
+            "LOGIN": f"{USER.username}:{USER.password}",
+            "ADMIN_URL": f"http://{at}:{ADMIN_PORT}",
+        }
+        subprocess.run(["sh", "-c", script("zookeeper")], cwd=tmp_path, env=variables, check=True)
         assert alone.read("saved", at) == "the value"
 
 

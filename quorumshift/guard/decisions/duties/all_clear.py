@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from quorumshift.guard.decisions.advice import is_down, on_hold, what_to_do
+from quorumshift.guard.decisions.duties.backups import is_missing
 from quorumshift.guard.decisions.gaps import gaps_of, is_hold
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.actions import Action, Rewrite
@@ -43,6 +44,7 @@ _IS_OVER: dict[Kind, Callable[[Knowledge], bool]] = {
     alerts.FAILED_LATE: _no_voter_fails,
     alerts.NOT_GUARDED: _has_no_gap,
     alerts.HELD: lambda known: not on_hold(known.observation),
+    alerts.NO_SNAPSHOT: lambda known: not is_missing(known),
     alerts.NODES_DUE: lambda known: _serves(known) and not known.maintenance[0].nodes,
 }
 

@@ -13,6 +13,7 @@ from quorumshift.domain.cluster.health import alarms
 from quorumshift.domain.maintenance.plan import due_text
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import reminders, tallies
+from quorumshift.guard.decisions.duties.backups import is_missing
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.actions import Action, Append, Machine, StartExecution
 from quorumshift.guard.model.journals import Identity, Journal, Reported
@@ -164,6 +165,8 @@ def report_other_ends(known: Knowledge) -> Plan | None:
     if tallies.sample_of(known.observation, known.limits).condition is not Condition.WELL:
         return None
     lasting = {alerts.NODES_DUE.event} if known.maintenance[0].nodes else set()
+    if is_missing(known):
+        lasting.add(alerts.NO_SNAPSHOT.event)
     return Plan(known, _all_clears(known, {trouble.event for trouble in known.troubles} - lasting))
 
 

@@ -1,0 +1,39 @@
+"""Saves the daily snapshot. It has its own schedule and function, so no lock waits for it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.recovery.retention import DAILY, expired, stamp
+from quorumshift.guard.decisions.backups import is_due, next_backup
+from quorumshift.guard.executor import Executor
+from quorumshift.guard.model.actions import Append, DeleteSnapshot, SaveSnapshot
+from quorumshift.guard.model.journals import Backup, Identity, Journal
+
+
+def save_if_due(executor: Executor, seconds: float) -> None:
+    """Save it within ``seconds``, store the result, and delete those that have expired."""
+    store, ports = executor.store, executor.ports
+    now = executor.clock.now()
+    last = store.named(Journal.BACKUP).read() or Backup()
+    # A deployment has saved its own, and may have changed settings that a restore brings back.
+    if not is_due(last, now) or store.load().has_open_deployment:
+        return
+    guarded = store.identity.read() or Identity()
+    facts = derive_facts(ports.observer.observe(None), ports.dialect, executor.settings.policy)
+    backup = next_backup(last, facts, guarded)
+    if not backup.error:
+        file = f"{DAILY}/{backup.series}/{stamp(backup.at)}.db"
+        left = now + seconds - executor.clock.now()
+        save = SaveSnapshot(file, left, why="The daily snapshot is due.", may_fail=True)
+        if error := executor.execute(save).error:
+            series = last.series if last.series == backup.series else ""
+            backup = replace(last, series=series, error=str(error))
+    executor.execute(Append(Journal.BACKUP, backup))
+    if not backup.error:
+        days = executor.settings.daily_snapshot_days
+        for snapshot in expired(ports.snapshots.store.newest_first(), days, now):
+            executor.execute(
+                DeleteSnapshot(snapshot.location, why="It has expired.", may_fail=True)
+            )

@@ -1,0 +1,46 @@
+"""Decides when the daily snapshot is saved, and whether it continues the last one's series."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.recovery.retention import DAY_SECONDS, stamp
+from quorumshift.guard.decisions.identity import identity_by_leader, why_another
+from quorumshift.guard.model.journals import Backup, Identity
+
+OVERDUE = "It is overdue; check the function save-snapshot, its log and its schedule"
+DUE_SECONDS = DAY_SECONDS - 1800
+"""The schedule fires hourly, and not to the second."""
+
+
+def is_due(last: Backup, now: float) -> bool:
+    """Whether the cluster has no snapshot of the last day."""
+    return not last.series or now - last.at >= DUE_SECONDS
+
+
+def has_ended(last: Backup, facts: Facts, guarded: Identity) -> bool:
+    """Whether the cluster that answers lacks the history of the one that was saved last. All its
+    members may have been replaced since."""
+    members = tuple(str(node.raft_id) for node in facts.observation.voters)
+    saved = replace(last.of, members=members)
+    return bool(why_another(facts, guarded) or why_another(facts, saved))
+
+
+def next_backup(last: Backup, facts: Facts, guarded: Identity) -> Backup:
+    """Return the snapshot to save now, or else the last one with an ``error``."""
+    if why := why_another(facts, guarded):
+        return replace(last, series="", error=why)
+    if (identity := identity_by_leader(facts)) is None:
+        return replace(last, error="No node is known to lead the cluster")
+    now = facts.observation.at
+    goes_on = last.series and not has_ended(last, facts, guarded)
+    return Backup(last.series if goes_on else stamp(now), now, identity)
+
+
+def why_missing(last: Backup, now: float) -> str:
+    """Say why the daily snapshot has failed; empty: it has not. A function that dies, or never
+    runs, stores no error."""
+    if last.error or now - last.at < DAY_SECONDS + 3600:
+        return last.error
+    return OVERDUE

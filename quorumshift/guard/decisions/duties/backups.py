@@ -1,0 +1,48 @@
+"""Watches over the daily snapshot, which another function saves."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorumshift.domain.recovery.retention import DAILY, DAY_SECONDS
+from quorumshift.guard.decisions import reminders
+from quorumshift.guard.decisions.backups import OVERDUE, has_ended
+from quorumshift.guard.model.actions import Append, Rewrite
+from quorumshift.guard.model.journals import Identity, Journal, Told
+from quorumshift.guard.model.knowledge import Knowledge
+from quorumshift.guard.model.notifications import SnapshotMissing
+from quorumshift.guard.model.plan import Plan
+
+_TRY_SECONDS = 1200
+"""The first message waits for the next hourly try, and so long for its end."""
+
+
+def end_series(known: Knowledge) -> Plan | None:
+    """Store that the cluster was emptied or restored. Once its log has grown, nobody can tell."""
+    if not (known.limits.saves_daily and (last := known.backup).series):
+        return None
+    may_be_newer = last.at >= known.invocation.began  # than our observation
+    if may_be_newer or not has_ended(last, known.observation.facts, known.identity or Identity()):
+        return None
+    return Plan(known, [Append(Journal.BACKUP, replace(last, series=""), may_fail=True)])
+
+
+def is_missing(known: Knowledge) -> bool:
+    """Whether this cluster should have a snapshot of the last day, and has none."""
+    return known.limits.saves_daily and (
+        not known.backup.series or known.now - known.backup.at > DAY_SECONDS
+    )
+
+
+def report_missing(known: Knowledge) -> Plan | None:
+    """Report a snapshot that is still missing after another try."""
+    told = known.reported_backups if known.limits.saves_daily else ()
+    if not is_missing(known):
+        return Plan(known, [Rewrite(Journal.NO_BACKUP, ())]) if told else None
+    if not told:
+        noticed = Told(DAILY, known.now + _TRY_SECONDS, times=0)
+        return Plan(known, [Rewrite(Journal.NO_BACKUP, (noticed,))])
+    if not reminders.due(told, [DAILY], known.now):
+        return None
+    reported = Rewrite(Journal.NO_BACKUP, reminders.after_telling(told, [DAILY], known.now))
+    return Plan(known, [SnapshotMissing(known.backup.error or OVERDUE), reported])

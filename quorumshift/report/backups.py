@@ -1,0 +1,100 @@
+"""What ``status`` and ``recover`` say about a guard's snapshots. Each list has the newest first."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from quorumshift.domain.recovery.lone_restart import ManualRestore, SavedSnapshot
+from quorumshift.domain.recovery.retention import DAY_SECONDS, last_before_losses, series_of
+from quorumshift.report.wrapping import folded
+
+_MOST_NAMED = 3
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotStatus:
+    """The snapshots in a guard's bucket."""
+
+    daily: bool
+    """Whether one is saved each day, and not only before a deployment."""
+    newest: SavedSnapshot | None
+    """``None``: there is none."""
+    age_seconds: int | None
+    """How old that one is."""
+    failure: str
+    """Why the daily snapshot is missing; empty: it is not."""
+    kept: tuple[SavedSnapshot, ...]
+    """Those that do not expire, because the cluster may have lost data after them."""
+
+
+def status_text(status: SnapshotStatus) -> str:
+    """Return the line ``snapshot`` of ``status``."""
+    age = "there is none"
+    if status.age_seconds is not None:
+        age = f"the newest is {_duration(status.age_seconds)} old"
+    text = f"{age}; one is saved {'daily' if status.daily else 'only before a deployment'}."
+    if status.failure:
+        text += f" The daily one has FAILED: {status.failure.rstrip('. ')}."
+    if status.kept:
+        text += f" That of {status.kept[0].saved_at} is kept: data may have been lost after it."
+    if status.newest and (status.failure or status.kept):
+        text += " `quorumshift recover` shows how to restore one."
+    return text
+
+
+def _duration(seconds: int) -> str:
+    if seconds >= 2 * DAY_SECONDS:
+        return f"{seconds // DAY_SECONDS} days"
+    return f"{seconds // 3600} h" if seconds >= 3600 else f"{seconds // 60} min"
+
+
+def best_of(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot:
+    """Return the one to restore. Only a daily one is known to be of the guarded cluster."""
+    return next(filter(series_of, snapshots if daily else ()), snapshots[0])
+
+
+def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple[str, ...]:
+    """Say why another snapshot may be better than the chosen one."""
+    older = snapshots[snapshots.index(chosen) + 1 :]
+    before_losses = [snapshot for snapshot in last_before_losses(snapshots) if snapshot in older]
+    sentences = [
+        "It may be of an emptied cluster. The cluster began anew, or shrank to less than half, "
+        f"after {_offer(snapshot)}"
+        for snapshot in before_losses[:_MOST_NAMED]
+    ]
+    if more := before_losses[_MOST_NAMED:]:
+        sentences.append(f"The bucket keeps {len(more)} more such, back to {_offer(more[-1])}")
+    if not series_of(chosen):
+        text = "If it was saved after the loss, it is of the emptied cluster."
+        if older:
+            text += f" Before it there is {_offer(best_of(older, daily=True))}"
+        sentences.append(text)
+    if chosen != snapshots[0]:
+        sentences.append(f"Newer, but of use only if the loss came later: {_offer(snapshots[0])}")
+    return tuple(sentences)
+
+
+def _offer(snapshot: SavedSnapshot) -> str:
+    return (
+        f"the snapshot of {snapshot.saved_at} ({snapshot.size:,} bytes). For that one, add "
+        f"--snapshot {snapshot.location}"
+    )
+
+
+def restore_page(restore: ManualRestore) -> str:
+    """Render the snapshot and the steps. A command is never folded."""
+    snapshot = restore.snapshot
+    lines = [
+        f"The snapshot to restore is of {snapshot.saved_at}, and has {snapshot.size:,} bytes:",
+        f"  {snapshot.location}",
+        "A restore loses all that was written since.",
+    ]
+    for caution in restore.cautions:
+        lines += folded("CAUTION: ", caution)
+    if not restore.steps:
+        lines += folded("", f"If data are lost, add --snapshot {snapshot.location} for the steps.")
+    for number, step in enumerate(restore.steps, 1):
+        lines += ["", *folded(f"{number}. ", step.text)]
+        lines += [f"     {command}" for command in step.commands]
+    return "\n".join(lines)

@@ -1,0 +1,84 @@
+"""The steps that restore etcd from a snapshot (etcd's operations guide, "Disaster recovery")."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from typing import Any
+
+from quorumshift.domain.recovery.lone_restart import ManualStep
+from quorumshift.servers.restore import FILE, Target
+
+_IDENTITY = ("name", "initial-cluster", "initial-advertise-peer-urls")
+_TOKEN, _DATA, _WAL = "initial-cluster-token", "data-dir", "wal-dir"
+_CLIENTS = ManualStep("Restart the clients that watch or cache keys: the revision has gone back.")
+
+
+def steps(target: Target) -> list[ManualStep]:
+    """Each member gets a new data directory while none runs."""
+    if not target.containers:
+        text = (
+            "Have one new task fetch the file, and run this before it starts etcd as the only "
+            "member. The other tasks then join it."
+        )
+        return [ManualStep(text, _commands({}, target.stamp)), _CLIENTS]
+    on_volumes = (
+        ManualStep(
+            f"As root, where the volume of {service} is mounted as in its task, and {FILE} is at "
+            "hand, run this. It moves the old data aside.",
+            _commands(container, target.stamp),
+        )
+        for service, container in target.containers.items()
+    )
+    return [target.stop, *on_volumes, target.start, _CLIENTS]
+
+
+def _commands(container: Mapping[str, Any], stamp: str) -> tuple[str, ...]:
+    """Return one chain of commands, which moves nothing unless the restore has worked. The data
+    directory itself stays, because it may be the mount point."""
+    given = _options(container)
+    data = _word(_DATA, given)
+    new = f"{data}/restored-{stamp}"
+    flags = (*_IDENTITY, *([_TOKEN] if _TOKEN in given else []))
+    lines = [
+        f"mkdir -p {data}/member &&",
+        f"etcdutl snapshot restore {FILE} --data-dir {new} \\",
+        *(f"  --{flag} {_word(flag, given)} \\" for flag in flags[:-1]),
+        f"  --{flags[-1]} {_word(flags[-1], given)} &&",
+        f"chown -R --reference={data} {new} &&",
+    ]
+    if _WAL in given:
+        wal = _word(_WAL, given)
+        lines.append(f"mkdir -p {wal} && mv {wal} {wal}-before-{stamp} &&")
+        lines.append(f"mv {new}/member/wal {wal} &&")
+    lines.append(f"mv {data}/member {data}/before-{stamp} &&")
+    return (*lines, f"mv {new}/member {data}/member && rmdir {new}")
+
+
+def _options(container: Mapping[str, Any]) -> dict[str, str]:
+    """Return the options that the container sets, by flags or variables. A secret's is empty."""
+    entries = (*container.get("environment", ()), *container.get("secrets", ()))
+    variables = {entry["name"]: entry.get("value", "") for entry in entries}
+    line = " ".join((*container.get("entryPoint", ()), *container.get("command", ())))
+    options = {}
+    for option in (*_IDENTITY, _TOKEN, _DATA, _WAL):
+        if flag := re.search(rf"(?<!\S)--?{option}[=\s]+([^\s;]+)", line):
+            options[option] = flag[1].strip("'\"")
+        elif _variable(option) in variables:
+            options[option] = variables[_variable(option)]
+    return options
+
+
+def _word(option: str, given: Mapping[str, str]) -> str:
+    """Return an option's value for a shell. If only the running task knows it, the shell takes it
+    from etcd's variable, and stops if that is not set."""
+    value = given.get(option, "").rstrip("/")
+    is_relative = option in (_DATA, _WAL) and not value.startswith("/")
+    if not value or is_relative or re.search("[$`]", value):
+        return f'"${{{_variable(option)}:?set it as in the task}}"'
+    return shlex.quote(value)
+
+
+def _variable(option: str) -> str:
+    return f"ETCD_{option.upper().replace('-', '_')}"

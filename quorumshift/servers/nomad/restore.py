@@ -1,0 +1,22 @@
+"""The steps that restore Nomad from a snapshot."""
+
+from __future__ import annotations
+
+from quorumshift.domain.recovery.lone_restart import ManualStep
+from quorumshift.servers.restore import FILE, Target
+
+
+def steps(target: Target) -> list[ManualStep]:
+    """The leader of a running cluster takes the file."""
+    return [
+        ManualStep(
+            "Let the servers form a cluster, which may be empty. If it is new and has ACLs, get a "
+            "token with `nomad acl bootstrap`. Before Nomad 1.9, first put your copy of "
+            "server/keystore back."
+        ),
+        ManualStep(
+            "Set NOMAD_ADDR to a server, and with ACLs NOMAD_TOKEN to a management token. After "
+            "this command the old cluster's tokens count.",
+            (f"nomad operator snapshot restore {FILE}",),
+        ),
+    ]

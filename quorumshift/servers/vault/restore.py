@@ -1,0 +1,21 @@
+"""The steps that restore Vault from a snapshot."""
+
+from __future__ import annotations
+
+from quorumshift.domain.recovery.lone_restart import ManualStep
+from quorumshift.servers.restore import FILE, Target
+
+
+def steps(target: Target) -> list[ManualStep]:
+    """The active node takes the file. Without ``-force`` it refuses one that it cannot unseal."""
+    return [
+        ManualStep(
+            "Start the nodes with the same seal key as before. If they are empty, run "
+            "`vault operator init` on one of them."
+        ),
+        ManualStep(
+            "Set VAULT_ADDR to the active node, and VAULT_TOKEN to its root token. After this "
+            "command the old cluster's tokens and recovery keys count.",
+            (f"vault operator raft snapshot restore {FILE}",),
+        ),
+    ]

@@ -1,0 +1,39 @@
+"""Which daily snapshots are deleted."""
+
+import pytest
+
+from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+from quorumshift.domain.recovery.retention import DAY_SECONDS, expired
+
+
+def bucket(text):
+    """A word for each day from 1 January 1970: its series and size. ``-``: a deployment's."""
+    return [
+        SavedSnapshot(
+            f"s3://daily/{'1970-01-01' if word[0] == '-' else f'daily/{word[0]}'}/{day}.db",
+            f"1970-01-0{day} 00:00 UTC",
+            int(word[1:]),
+        )
+        for day, word in enumerate(text.split(), 1)
+    ][::-1]
+
+
+@pytest.mark.parametrize(
+    ("saved", "days"),
+    [
+        pytest.param("", [], id="none"),
+        pytest.param("a8 a8 a8", [2, 1], id="the newest stays"),
+        pytest.param("-8 a8 -8", [], id="a deployment's does not count"),
+        pytest.param("a8 a8 b8 b8 c8", [3, 1], id="the last of each series stays"),
+        pytest.param("a9 a9 a4 a4", [3, 1], id="the last large one stays"),
+        pytest.param("a8 a1 a4", [2, 1], id="until the data have grown again"),
+    ],
+)
+def test_what_is_deleted_when_all_are_old(saved, days):
+    deleted = expired(bucket(saved), 30, 365 * DAY_SECONDS)
+    assert [int(snapshot.saved_at[9]) for snapshot in deleted] == days
+
+
+def test_each_is_kept_for_its_days():
+    snapshots = bucket("a8 a8 a8 a8")
+    assert expired(snapshots, 2, 3 * DAY_SECONDS) == snapshots[-1:]

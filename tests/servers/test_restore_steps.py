@@ -1,0 +1,65 @@
+"""The steps that ``recover`` prints."""
+
+import subprocess
+from importlib import import_module
+
+import pytest
+
+from quorumshift import registry
+from quorumshift.domain.recovery.lone_restart import ManualStep
+from quorumshift.servers.restore import FILE, Target
+
+SAVED = [
+    name
+    for name in registry.SERVERS
+    if "raft.snapshot_days" in registry.server_kind(name).own_keys.exclusive
+]
+
+
+def script(server, **containers):
+    """The commands of all its steps."""
+    target = Target(containers, ManualStep("stop"), ManualStep("start"), "now")
+    steps = import_module(f"{registry.SERVERS[server]}.restore").steps(target)
+    return "\n".join(line for step in steps for line in step.commands)
+
+
+@pytest.mark.parametrize("containers", [{}, {"node": {}}], ids=["managed", "static"])
+@pytest.mark.parametrize("server", SAVED)
+def test_each_server_with_snapshots_has_steps_that_a_shell_can_read(server, containers):
+    commands = script(server, **containers)
+    assert FILE in commands
+    subprocess.run(["sh", "-n", "-c", commands], check=True)
+
+
+def test_etcds_options_come_from_flags_and_variables_and_the_shell_asks_for_the_rest():
+    container = {
+        "command": ["sh", "-c", "etcd --name 'one' --initial-advertise-peer-urls=http://$IP:2380"],
+        "environment": [{"name": "ETCD_DATA_DIR", "value": "/my data/"}],
+        "secrets": [{"name": "ETCD_INITIAL_CLUSTER_TOKEN", "valueFrom": "arn"}],
+    }
+    commands = script("etcd", node=container)
+    assert "--data-dir '/my data'/restored-now \\\n  --name one \\" in commands
+    for variable in ("CLUSTER", "CLUSTER_TOKEN", "ADVERTISE_PEER_URLS"):
+        assert f"${{ETCD_INITIAL_{variable}:?" in commands
+
+
+@pytest.mark.parametrize(
+    ("tool", "left"),
+    [
+        ("false", {"data/member/old", "wal/old"}),
+        (
+            "mkdir -p $5/member/wal; touch $5/member/new $5/member/wal/new",
+            {"data/member/new", "wal/new", "data/before-now/old", "wal-before-now/old"},
+        ),
+    ],
+    ids=["fails", "works"],
+)
+def test_etcds_old_data_are_moved_only_after_a_restore_and_never_deleted(tmp_path, tool, left):
+    for folder in ("data/member", "wal"):
+        (tmp_path / folder).mkdir(parents=True)
+        (tmp_path / folder / "old").touch()
+    flags = f"--data-dir {tmp_path}/data --wal-dir {tmp_path}/wal --name a --initial-cluster b"
+    commands = script("etcd", node={"command": [flags, "--initial-advertise-peer-urls=c"]})
+    subprocess.run(["sh", "-c", f"etcdutl() {{ {tool}; }}\n{commands}"], check=False)
+    files = (path for path in tmp_path.rglob("*") if path.is_file())
+    assert {str(path.relative_to(tmp_path)) for path in files} == left
