@@ -328,6 +328,7 @@ class _Held(TypedDict, total=False):
     due: DuePlan | None
     observeOnly: bool
     observed: str
+    observing: list[str]
     snapshots: SnapshotStatus | None
 
 
@@ -354,6 +355,7 @@ class Status(_Held):
     ``paused``: only with rolling deployments: who has paused the deployment and why, or empty.
     ``observeOnly``: only if the guard only observes, so that nothing is guarded.
     ``observed``: only then: its report of the last deployment, or empty.
+    ``observing``: only then: the services of the deployment that it has yet to report.
     ``snapshots``: only with rolling deployments. ``null``: none are saved, or they are not known.
     ``due``: only with rolling deployments: the voters that AWS is going to stop.
     """

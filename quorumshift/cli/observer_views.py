@@ -51,12 +51,15 @@ class ObserverViews(GuardViews):
         found = {"gaps": to_json((gap,) if gap else ()), "quorum": sample.quorum}
         if advice:
             return found | {"next": advice}
+        if not sample.nodes:  # `install` needs nodes that answer
+            return found | {"next": "nothing; the cluster is scaled to zero", "nextCommand": None}
         return found | {"next": f"to guard the cluster, {HOW_TO_GUARD}", "nextCommand": None}
 
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
         report = "not known: the guard's table does not answer"
+        seen = None
         with contextlib.suppress(Transient):
             seen = self._deployments.store.named(Journal.SIGHTINGS).read()
             report = seen.report if seen else ""
@@ -65,6 +68,7 @@ class ObserverViews(GuardViews):
             "observeOnly": True,
             "snapshots": to_json(snapshot_status(self.service)),
             "observed": report,
+            "observing": [*seen.tally.services] if seen and seen.tally else [],
             "nodes": found["nodes"] and to_json(nodes),
             "risk": " ".join(f"{risk}." for risk in self._reader.risks()),
             "hold": None,

@@ -102,6 +102,8 @@ def _of_blue_green(found: Mapping[str, Any]) -> list[tuple[str, str]]:
 def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
     deployment, execution, hold = found["deployment"], found["execution"], found["hold"]
     progress = table(execution or {}, "nodeByNode")
+    if services := found.get("observing"):
+        return [("deployment", f"under way in {', '.join(services)}; a report follows")]
     if hold and not execution:
         text = f"{hold['deployment']} is HELD: {hold['cause']}. Its votes stay locked."
         return [("deployment", text)]

@@ -23,6 +23,8 @@ from quorumshift.guard.model.observation import Limits, Observation
 from quorumshift.guard.model.services import ServiceState, why_twins
 from quorumshift.guard.model.sightings import Condition, Sample, Sightings, Tally
 
+LASTING_SECONDS = {Condition.OUTAGE: 45.0, Condition.SICK: 300.0, Condition.WELL: 30.0}
+"""A condition is reported after so long. An election, or ECS's restart of a task, ends sooner."""
 _LONGEST_GAP = 30.0
 """Two observations that are further apart say nothing about the time between them."""
 _QUIET_SECONDS = 60.0
@@ -87,6 +89,8 @@ def tally_after(seen: Sightings, observation: Observation, limits: Limits) -> Ta
     """Return the tally with one more observation; ``None``: nobody deploys. A deployment that was
     reported as stuck gets a new tally when it moves again."""
     sample = sample_of(observation, limits)
+    if _may_be_election(sample, seen, observation):
+        sample = replace(sample, quorum=None)
     outdated = count_outdated(observation)
     by_age = sorted(observation.services, key=lambda service: service.primary.at)
     updated = [service for service in by_age if service.primary.id not in seen.deployments]
@@ -104,6 +108,7 @@ def tally_after(seen: Sightings, observation: Observation, limits: Limits) -> Ta
     before = tally.last.out
     if seen.tally is None:
         tally, before = _with_timestamps(tally, observation, limits)
+    failing = {service.name for service in by_age if service.failures(service.primary.id)}
     return replace(
         _with_seconds(tally, sample),
         last=sample,
@@ -113,7 +118,17 @@ def tally_after(seen: Sightings, observation: Observation, limits: Limits) -> Ta
         waits={**_waits(tally, before, sample), **tally.waits},
         unbaked=tally.unbaked or _skips_bake(tally, observation, limits),
         twins=tally.twins or (not limits.managed and bool(why_twins(observation.tasks))),
+        failed=tuple(name for name in tally.services if name in failing or name in tally.failed),
     )
+
+
+def _may_be_election(sample: Sample, seen: Sightings, observation: Observation) -> bool:
+    """Whether a majority is up, and has not been without a leader for long."""
+    if sample.quorum is not False or find_lost_quorum(observation.facts.observation):
+        return False
+    since = seen.since if seen.condition is Condition.OUTAGE else sample.at
+    has_majority = sample.nodes - len(sample.out) > sample.nodes // 2
+    return has_majority and sample.at - since < LASTING_SECONDS[Condition.OUTAGE]
 
 
 def _harm(sample: Sample) -> tuple[int, int]:
@@ -190,6 +205,12 @@ def _skips_bake(tally: Tally, observation: Observation, limits: Limits) -> bool:
     return gone > 1 and observation.at - tally.began < limits.bake_seconds
 
 
+def is_failing(tally: Tally) -> bool:
+    """Whether the deployment stands still at a node whose new task has failed."""
+    stands_still = tally.last.at - tally.moved_at >= LASTING_SECONDS[Condition.SICK]
+    return stands_still and any(name in tally.failed for name in tally.last.out)
+
+
 def is_over(tally: Tally, limits: Limits) -> bool:
     """Whether the deployment has settled, or has not moved for as long as a node may take."""
     quiet = tally.last.at - max(tally.busy_at, tally.moved_at)
@@ -211,6 +232,8 @@ def report_of(tally: Tally, observation: Observation, limits: Limits) -> str:
         )
     sentences = [f"{which} has {'NOT settled' if tally.busy_at == tally.last.at else 'ended'}."]
     sentences += [_worst_text(tally.worst), _quorum_text(tally, observation)]
+    if tally.failed:
+        sentences.append(f"A new task failed in {and_list(tally.failed)}.")
     if tally.twins:
         sentences.append("A new task ran beside an old one under the same id, which can lose data.")
     if tally.identity and why_another(observation.facts, tally.identity):
@@ -264,6 +287,8 @@ def _waits_text(tally: Tally, limits: Limits) -> str:
     ]
     if tally.unbaked:
         waits.append(f"{limits.bake_seconds} s after the first new node, to try its version")
+    if awaited := [name for name in tally.services if name in (*tally.failed, *tally.last.out)]:
+        waits.append(f"for {and_list(awaited)} to be healthy")
     if not waits:
         return "Nothing was seen for which a guard would have waited."
     return f"A guard would have waited {'; '.join(waits)}."
@@ -279,7 +304,7 @@ def condition_text(sample: Sample, observation: Observation) -> str:
     facts = observation.facts
     lists = {
         "Gone from ECS": observation.missing,
-        "Down": sample.down,
+        "Not serving": sample.down,
         "Unreachable": sample.unreachable,
     }
     sentences = [f"{label}: {_nodes_text(names)}." for label, names in lists.items() if names]

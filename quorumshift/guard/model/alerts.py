@@ -34,6 +34,8 @@ class Kind:
     causes: tuple[str, ...] = ()
     """How the causes begin that keep its messages from being repeated. The all-clear forgets them,
     so that a trouble which returns is reported again."""
+    all_clear_if_observing: str = ""
+    """The title for a guard that only observes, where ``all_clear`` would promise protection."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +81,7 @@ NOT_GUARDED = Kind(
     ("the quorum is not guarded",),
     all_clear="the guard works again",
     causes=("cannot-observe-",),
+    all_clear_if_observing="the cluster is observed",
 )
 HELD = Kind("held", Severity.WARNING, ("held", STILL_HELD), all_clear="the hold has ended")
 NODES_DUE = Kind(
@@ -90,20 +93,28 @@ NO_SNAPSHOT = Kind(
     ("the daily snapshot has failed",),
     all_clear="no daily snapshot is missing",
 )
+UNHEALTHY = Kind(
+    "unhealthy",
+    Severity.CRITICAL,
+    ("the Raft cluster is not healthy",),
+    all_clear="the Raft cluster is healthy again",
+)
+UNLOCKED = Kind(
+    "unlocked",
+    Severity.WARNING,
+    ("nodes are unlocked",),
+    all_clear="the guard is back",
+    all_clear_if_observing="the unlock has ended",
+)
 KINDS = (
     OUTAGE,
-    Kind(
-        "unhealthy",
-        Severity.CRITICAL,
-        ("the Raft cluster is not healthy",),
-        all_clear="the Raft cluster is healthy again",
-    ),
+    UNHEALTHY,
     FAILED_LATE,
     NOT_GUARDED,
     HELD,
     NODES_DUE,
     NO_SNAPSHOT,
-    Kind("unlocked", Severity.WARNING, ("nodes are unlocked",), all_clear="the guard is back"),
+    UNLOCKED,
     Kind("approval", Severity.WARNING, ("waits for your approval",)),
     Kind("waits", Severity.WARNING, ("waits", "can spare no node")),
     Kind("rolling-back", Severity.WARNING, ("rolling back", "stopping")),
@@ -126,9 +137,14 @@ def classify(subject: str) -> tuple[Kind, bool]:
     """Return the kind of a message, and whether it is the all-clear. The longest title decides.
     It goes by the subject, because a running execution stores its last message only as text."""
     said = subject.partition(": ")[2]
-    kinds = {title: kind for kind in KINDS for title in (*kind.titles, kind.all_clear) if title}
+    kinds = {
+        title: kind
+        for kind in KINDS
+        for title in (*kind.titles, kind.all_clear, kind.all_clear_if_observing)
+        if title
+    }
     if title := max(filter(said.startswith, kinds), key=len, default=""):
-        return kinds[title], title == kinds[title].all_clear
+        return kinds[title], title not in kinds[title].titles
     return OTHER, False
 
 

@@ -69,6 +69,8 @@ class Tally:
     twins: bool = False
     identity: Identity | None = None
     """Of the cluster at the first observation."""
+    failed: tuple[str, ...] = ()
+    """The services in which a new task has failed."""
 
 
 @dataclass(frozen=True, slots=True)

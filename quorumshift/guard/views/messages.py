@@ -143,6 +143,8 @@ class GuardMessages(Messages):
     def over(self, action: Over) -> Notification:
         """Report that a trouble has ended."""
         title = action.kind.all_clear
+        if isinstance(self.service, GuardSender) and self.service.only_observes:
+            title = action.kind.all_clear_if_observing or title
         since = datetime.fromtimestamp(action.since, UTC)
         text = f"What was reported at {since:%Y-%m-%d %H:%M} UTC is over: {title}."
         text += f" Next: {action.advice}." if action.advice else ""

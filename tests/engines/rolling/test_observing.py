@@ -147,7 +147,7 @@ def test_nodes_that_only_we_may_not_reach_are_not_called_down(tmp_path):
         hang(at, "node-1", "node-2", "node-3")
         at.until(lambda: titles(at))
         assert titles(at) == ["nodes are unreachable or not ready"]
-        assert "Down" not in at.message("unreachable")
+        assert "Not serving" not in at.message("unreachable")
         assert at.json(0, "status")["nextCommand"] == "quorumshift doctor"
 
 

@@ -30,8 +30,6 @@ from quorumshift.guard.model.services import primaries
 from quorumshift.guard.model.sightings import Condition, Sightings
 from quorumshift.guard.model.state import State
 
-_LASTING_SECONDS = {Condition.OUTAGE: 45.0, Condition.SICK: 300.0, Condition.WELL: 30.0}
-"""A condition is reported after so long. An election, or ECS's restart of a task, ends sooner."""
 _SECONDS_A_SERVICE = 0.4
 """Between two observations of a deployment. That takes a quarter of the account's listings."""
 _TROUBLE_SECONDS = 15
@@ -119,12 +117,13 @@ def count_observation(known: Knowledge) -> Plan:
 
 def report_condition(known: Knowledge) -> Plan | None:
     """Report a lost quorum or a sick node once it has lasted, and its end. That one node is out
-    during a deployment is no news."""
+    during a deployment is no news, unless its new tasks fail."""
     seen = known.sightings
-    if seen is None or known.observation.at - seen.since < _LASTING_SECONDS[seen.condition]:
+    if seen is None or known.observation.at - seen.since < tallies.LASTING_SECONDS[seen.condition]:
         return None
     is_same = seen.condition is seen.reported
-    is_usual = seen.tally and (seen.reported, seen.condition) == (Condition.WELL, Condition.SICK)
+    is_deploying = seen.tally and not tallies.is_failing(seen.tally)
+    is_usual = is_deploying and (seen.reported, seen.condition) == (Condition.WELL, Condition.SICK)
     if is_usual or (is_same and not _needs_reminder(seen, known.now)):
         return None
     times = seen.times + 1 if is_same else 1
@@ -138,36 +137,45 @@ def _condition_messages(known: Knowledge) -> list[Action]:
     facts = known.observation.facts
     sample = tallies.sample_of(known.observation, known.limits)
     if sample.condition is Condition.WELL:
-        return [*_all_clears(known, ("outage", "unhealthy")), Append(Journal.HEALTH, Reported())]
+        return _all_clears(known, (alerts.OUTAGE, alerts.UNHEALTHY))
     text = tallies.condition_text(sample, known.observation)
     advice = tallies.advice_for(sample)
     if sample.condition is Condition.OUTAGE:
         return [NodesDown(f"{text} Next: {advice}.", leaderless=sample.quorum is False)]
     can_wait = (known.observation.tolerance or 0) > 0 and not alarms(facts.observation)
     return [
-        *_all_clears(known, ("outage",)),
+        *_all_clears(known, (alerts.OUTAGE,)),
         HealthChanged(text, advice, is_well=False, can_wait=can_wait),
         Append(Journal.HEALTH, Reported(told=len(facts.health.healthy), told_at=known.now)),
     ]
 
 
-def _all_clears(known: Knowledge, events: Collection[str]) -> list[Action]:
-    """Return the all-clear of each of these troubles that is open."""
-    since = {trouble.event: trouble.since for trouble in known.troubles if trouble.event in events}
-    return [Over(kind, since[kind.event]) for kind in alerts.KINDS if kind.event in since]
+def _all_clears(known: Knowledge, kinds: Collection[alerts.Kind]) -> list[Action]:
+    """Return the all-clear of each of these troubles that is open. The journal of the health keeps
+    a later guard from repeating it."""
+    since = {trouble.event: trouble.since for trouble in known.troubles}
+    actions: list[Action] = [Over(kind, since[kind.event]) for kind in kinds if kind.event in since]
+    if alerts.UNHEALTHY in kinds:
+        actions.append(Append(Journal.HEALTH, Reported()))
+    return actions
 
 
 def report_other_ends(known: Knowledge) -> Plan | None:
-    """While all is well, end the other troubles: a retirement, a failure of our own, and what was
-    open when it stopped guarding."""
-    if not known.troubles or known.running_repair.running:
+    """End the other troubles, each by its own cause. A hold and an unlock have ended with the
+    guarding, and a failure of our own with this observation."""
+    if not known.troubles:
         return None
-    if tallies.sample_of(known.observation, known.limits).condition is not Condition.WELL:
-        return None
-    lasting = {alerts.NODES_DUE.event} if known.maintenance[0].nodes else set()
-    if is_missing(known):
-        lasting.add(alerts.NO_SNAPSHOT.event)
-    return Plan(known, _all_clears(known, {trouble.event for trouble in known.troubles} - lasting))
+    condition = tallies.sample_of(known.observation, known.limits).condition
+    over = [alerts.NOT_GUARDED, alerts.HELD, alerts.UNLOCKED]
+    if not (
+        condition is Condition.OUTAGE or known.observation.missing or known.maintenance[0].nodes
+    ):
+        over.append(alerts.NODES_DUE)
+    if not is_missing(known):
+        over.append(alerts.NO_SNAPSHOT)
+    if condition is Condition.WELL and not known.running_repair.running:
+        over += [alerts.OUTAGE, alerts.UNHEALTHY, alerts.FAILED_LATE]
+    return Plan(known, _all_clears(known, over))
 
 
 def report_deployment(known: Knowledge) -> Plan | None:
