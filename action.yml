@@ -1,5 +1,5 @@
 name: Deploy with quorumshift
-description: Starts a deployment of a service that carries a Raft cluster, follows it, and ends as it ended
+description: Starts a deployment of a service that carries a Raft cluster, or waits for another step's, and ends as it ended
 author: quorumshift
 
 inputs:
@@ -14,6 +14,9 @@ inputs:
     required: true
   task-definition:
     description: "What to deploy: current, previous, family:revision, a revision's ARN, or the path of a JSON file to register"
+    default: ""
+  every-node:
+    description: "true: with a service for each node, the others get what task-definition changes in the first"
     default: ""
   image:
     description: "What to deploy: an image, by tag or digest; everything else comes from task-definition, or from the live revision"
@@ -32,6 +35,12 @@ inputs:
     default: ""
   override-freeze:
     description: Why it is deployed although nothing new should be deployed now (deployment.freeze)
+    default: ""
+  wait:
+    description: "Deploy nothing, and wait for the guard's verdict on another step: before in a step ahead of that one, after in a step behind it"
+    default: ""
+  outcome:
+    description: "With wait: after, the outcome of the step that deploys"
     default: ""
   role-duration-seconds:
     description: How long the credentials last, and so how long the job can follow the deployment; the stack's role allows six hours
@@ -79,6 +88,9 @@ runs:
         QUORUMSHIFT_DEPLOYMENT_CONFIG: ${{ inputs.deployment-config }}
         QUORUMSHIFT_IRREVERSIBLE: ${{ inputs.irreversible }}
         QUORUMSHIFT_OVERRIDE_FREEZE: ${{ inputs.override-freeze }}
+        QUORUMSHIFT_EVERY_NODE: ${{ inputs.every-node }}
+        QUORUMSHIFT_WAIT: ${{ inputs.wait }}
+        QUORUMSHIFT_OUTCOME: ${{ inputs.outcome }}
       # -P: Python imports nothing from the job's own checkout. exec: when the job is cancelled, the
       # runner's signal reaches Python, not a shell that waits for it.
       run: |

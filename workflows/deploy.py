@@ -32,6 +32,7 @@ _COMMENT = (
     "or replace, which stops that one first); ignoreAlarms (true: no alarm stops it; to go back "
     "to a revision that served); skipSnapshot (true: the data are not saved first; also only to "
     "go back); skipBake (true: a rolling deployment goes back without a bake); "
+    "everyNode (only matters with a service for each node); "
     "irreversible (true: the old version cannot read what the new one stores); approval "
     "(true: the operator must approve it; or a list: before-traffic, before-handover); "
     "overrideFreeze (why it cannot wait for the end of a freeze). For the operator: description, "

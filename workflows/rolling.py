@@ -18,7 +18,9 @@ _COMMENT = (
     "is locked, and ECS may stop the next one only when the cluster can spare it. A deployment "
     'that somebody else starts gets an execution with the input {"follow": true}. To deploy, start '
     'it with {}, which deploys the current revision again, or with a request, such as {"image": '
-    '"v2", "description": "why"}. It takes the requests of `quorumshift deploy`. To end a '
+    '"v2", "description": "why"}. It takes the requests of `quorumshift deploy`. With a service '
+    'for each node, {"taskDefinition": "node-1:7", "everyNode": true} gives all of them what that '
+    "revision changes in the first. To end a "
     "deployment, run `quorumshift stop`. This execution then follows the rollback."
 )
 _REPAIR_COMMENT = (

@@ -11,6 +11,9 @@ on:
       task-definition:
         description: "current, previous, family:revision, or an ARN; the default is current"
         type: string
+      every-node:
+        description: With a service for each node, all get what the task definition changes
+        type: boolean
       image:
         description: An image, by tag or digest, instead of a task definition
         type: string
@@ -35,13 +38,25 @@ jobs:
     environment: production
     timeout-minutes: 240 # as long as the credentials last
     permissions:
-      contents: read # to check the action out
+      contents: read # to check the repository out
       id-token: write # to assume the role
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      # Another repository names this one's commit here, and needs no checkout. zizmor would have the
+      - name: Choose what a push deploys
+        id: push
+        if: github.event_name == 'push'
+        run: |
+          if grep -qs '^ *\[build\]' quorumshift.toml; then
+            echo "source=$GITHUB_REPOSITORY@$GITHUB_SHA"
+          elif [ -e task-definition.json ]; then
+            echo "task-definition=task-definition.json"
+            echo "every-node=true"
+          else
+            echo "image=$GITHUB_SHA" # your own build has pushed this tag
+          fi >>"$GITHUB_OUTPUT"
+      # Another repository names this one's commit here, in place of ./. zizmor would have the
       # newer way to write "this repository", which self-hosted runners need not know yet.
       - uses: ./ # zizmor: ignore[self-repository]
         id: deploy
@@ -51,9 +66,10 @@ jobs:
           state-machine: ${{ vars.STATE_MACHINE_ARN }}
           role-to-assume: ${{ vars.AWS_ROLE_ARN }}
           region: ${{ vars.AWS_REGION }}
-          source: ${{ github.event_name == 'push' && format('{0}@{1}', github.repository, github.sha) || '' }}
-          task-definition: ${{ inputs.task-definition }}
-          image: ${{ inputs.image }}
+          source: ${{ steps.push.outputs.source }}
+          task-definition: ${{ steps.push.outputs.task-definition || inputs.task-definition }}
+          every-node: ${{ steps.push.outputs.every-node || inputs.every-node }}
+          image: ${{ steps.push.outputs.image || inputs.image }}
           description: ${{ inputs.description || github.event.head_commit.message }}
           deployment-config: ${{ inputs.deployment-config }}
       - if: steps.deploy.outcome == 'skipped'

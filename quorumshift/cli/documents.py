@@ -500,8 +500,16 @@ class Listed(_Searched):
     unguarded: list[Unguarded]
 
 
-class _Unchanged(TypedDict):
-    """``unchanged``: ECS has deployed nothing."""
+class _OfTool(TypedDict, total=False):
+    """``toolExitCode``: that of your own command, if it has failed."""
+
+    toolExitCode: int
+
+
+class _Unchanged(_OfTool):
+    """``unchanged``: ECS has deployed nothing.
+    ``toolExitCode``: that of your own command, if it has failed.
+    """
 
     unchanged: bool
 
@@ -530,7 +538,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "list": Listed,
     "status": Status,
     "watch": _EXECUTION,
-    "wait": _EXECUTION | _Unchanged,
+    "wait": Annotated[dict[str, Any], Together((Record, _Followed, _OfTool))] | _Unchanged,
     "report": Written,
     "approve": Answer,
     "reject": Answer,

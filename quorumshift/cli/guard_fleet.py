@@ -22,6 +22,7 @@ from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.observation import Limits, Observation
 from quorumshift.guard.model.services import ServiceTasks
 from quorumshift.ports.deployments import NodeByNode
+from quorumshift.report.duration import Estimate, estimate
 from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.guard_plan import outdating, preview_nodes
 from quorumshift.report.nodes import NodeRow
@@ -116,6 +117,12 @@ def predict(
         under_way=busy,
         bake_seconds=service.settings.node_bake_seconds if bakes else 0,
     )
+
+
+def estimate_for(service: Service) -> Estimate:
+    """Estimate how long the next deployment takes. Only ECS is asked."""
+    deployments = cast("RollingDeployments", service.deployments)
+    return estimate(service.settings, deployments.fleet.services())
 
 
 def with_services(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, cast
@@ -14,6 +14,7 @@ from quorumshift.adapters.aws.functions import error_code
 from quorumshift.cli.backups import snapshot_status, snapshots_of
 from quorumshift.cli.guard_fleet import (
     as_the_guard_sees,
+    estimate_for,
     gap_of_table,
     observe_fleet,
     predict,
@@ -26,7 +27,12 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.naming import named
 from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.approval import PAUSES
-from quorumshift.domain.errors import InvalidRequest, MissingResource, ObservationFailed
+from quorumshift.domain.errors import (
+    DeploymentRefused,
+    InvalidRequest,
+    MissingResource,
+    ObservationFailed,
+)
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.domain.request.request import PREVIOUS
@@ -43,8 +49,9 @@ from quorumshift.guard.decisions.advice import (
 from quorumshift.guard.decisions.gaps import gaps_of_growth
 from quorumshift.guard.decisions.outage import lacks_quorum
 from quorumshift.guard.decisions.requests import goes_back
-from quorumshift.guard.decisions.revisions import changing, versions_beside
+from quorumshift.guard.decisions.revisions import changing, edits_first_service, versions_beside
 from quorumshift.guard.model.actions import Overrule
+from quorumshift.guard.other_nodes import OtherNodes
 from quorumshift.report import guard_plan as plan
 from quorumshift.report.guard_view import MARK
 from quorumshift.report.nodes import NodeRow, count_line, node_rows
@@ -213,6 +220,11 @@ class GuardViews(Views):
         )
         if under_way and (last := service.executions.latest()) and last.running:
             prospect = plan.held_back(prospect, service.executions.place(last.id).document)
+        takes = ""
+        if prospect.safe and not under_way:
+            estimate = estimate_for(service)
+            prospect = replace(prospect, minutes=estimate.minutes)
+            takes = estimate.text
         if options.output == "json":
             return as_json(prospect), prospect.safe
         about = "No deployment is under way, so this plan is for the next one."
@@ -222,7 +234,7 @@ class GuardViews(Views):
             how = "being rolled back" if prospect.stopped else "under way"
             about = f"Deployment {deployment} is {how}."
         rows = with_services(service, state.services, plan.rows_of(prospect))
-        return plan.as_text(prospect, about, rows, width()), prospect.safe
+        return plan.as_text(prospect, about, rows, width(), takes), prospect.safe
 
     def _before_installation(self) -> str:
         """Only ECS can be asked: no function reaches the nodes yet. So there is no plan, and for a
@@ -230,6 +242,7 @@ class GuardViews(Views):
         keys, reader = self.service.settings, self._reader
         guarded = plan.guarded_text(keys.node_bake_seconds, rolls_back=bool(keys.roll_back_others))
         found = {"unguarded": reader.unguarded(), "guarded": guarded, "fixes": reader.risks()}
+        found["takes"] = estimate_for(self.service).text
         return plan.uninstalled_page(found, width())
 
     def previous(self) -> str:
@@ -273,12 +286,33 @@ class GuardViews(Views):
         return changing(services, versions_beside(stored, services, request, revision))
 
     def preview(
-        self, found: Preview, request: Request, choice: Choice, *, registered: bool
+        self, found: Preview, request: Request, choice: Choice, *, file: Mapping[str, Any] | None
     ) -> Preview:
         """A file is judged once it is registered."""
-        unfit = self._reader.refusals(request, choice.base, choice.image) if registered else []
+        unfit = [] if file else self._reader.refusals(request, choice.base, choice.image)
         others = self._reader.others(request, choice.base, same=found.after == found.before)
-        return replace(found, refusals=(*found.refusals, *unfit), others=others)
+        found = replace(found, refusals=(*found.refusals, *unfit), others=others)
+        return self._with_other_nodes(found, request, choice, file) if others else found
+
+    def _with_other_nodes(
+        self, found: Preview, request: Request, choice: Choice, file: Mapping[str, Any] | None
+    ) -> Preview:
+        """Add what a task definition of the first service means for the others."""
+        services = self._deployments.fleet.survey()
+        state = self._deployments.known(services)
+        if not (file or edits_first_service(state, services, request, choice.base)):
+            return found
+        contents = file or self.service.definitions.contents(choice.base, choice.image)
+        new = {key: value for key, value in contents.items() if key != "tags"}
+        others = OtherNodes(self._deployments.definitions, state, services, new)
+        if request.every_node:
+            names = and_list([service.name for service in services[1:]])
+            found = replace(found, others=f"{names} get this image, and the same changes")
+        try:
+            warnings = others.warnings(every_node=bool(request.every_node))
+        except DeploymentRefused as why:
+            return replace(found, refusals=(*found.refusals, str(why)))
+        return replace(found, warnings=(*found.warnings, *warnings))
 
     def preview_page(self, preview: Preview) -> str:
         pauses = (one for one in PAUSES.values() if one.name in preview.approve)

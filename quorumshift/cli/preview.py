@@ -94,7 +94,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         asked=_asked(request, file),
         as_served=choice.as_served,
     )
-    return views.preview(found, request, choice, registered=file is None)
+    return views.preview(found, request, choice, file=file.contents if file else None)
 
 
 def _asked(request: Request, file: DefinitionFile | None) -> str:

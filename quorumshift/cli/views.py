@@ -141,9 +141,9 @@ class Views:
         return Order(summary if len(prospect.plan.path) > 1 else "", refusals, waits)
 
     def preview(
-        self, found: Preview, request: Request, choice: Choice, *, registered: bool
+        self, found: Preview, request: Request, choice: Choice, *, file: Mapping[str, Any] | None
     ) -> Preview:
-        """Complete the preview of a deployment. ``registered``: it is not of a file."""
+        """Complete the preview of a deployment. ``file``: what is still to be registered."""
         shifts = self.service.blue_green.traffic_plan(self.service.context)
         steps = shifts.steps(request.deployment_config)
         return replace(found, steps=steps, termination_minutes=shifts.termination_minutes())

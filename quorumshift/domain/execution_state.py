@@ -98,7 +98,7 @@ class RevisionChange:
     unfit: str = ""
     """Why ECS cannot make a rolling deployment that has begun one node at a time."""
     beside: Mapping[str, str] = field(default_factory=dict)
-    """In a rollback: each other service → ARN of its revision."""
+    """In a rollback, or with ``everyNode``: each other service → ARN of its revision."""
     setups: Mapping[str, str] = field(default_factory=dict)
     """In a rollback: each service that must change → the fingerprint of its own settings."""
     copies: tuple[str, ...] = ()

@@ -16,5 +16,6 @@ Begin with ``loop``, and then read ``decisions.routines``, which lists all that 
 ===============  ===========================================================================
 
 ``registering``, ``starting`` and ``ending`` are the states of an execution around its polls.
+``other_nodes`` passes the edit of the first service's task definition on to the others.
 ``commands`` serves ``status``, ``plan`` and ``stop``, and ``overruling`` ``unlock`` and ``pause``.
 """

@@ -114,9 +114,7 @@ class FleetReader:
         return bool(unsettled(self._fleet.services()))
 
     def given_up_since(self, at: float) -> str:
-        return next(
-            filter(None, (service.given_up_since(at) for service in self._fleet.services())), ""
-        )
+        return self._fleet.given_up_since(at)
 
     def services(self) -> tuple[ServiceTasks, ...]:
         """Return each service's tasks, with what an open deployment knows of them."""

@@ -34,6 +34,7 @@ from quorumshift.guard.model.actions import (
     ForgetBootstrap,
     Overrule,
     Register,
+    RegisterContents,
     RegisterUnpinned,
     RegisterVersion,
     RegisterWithImage,
@@ -154,6 +155,8 @@ class Executor:
             case RegisterWithImage(revision, image_of):
                 image = self.pinner.definitions(image_of).image(image_of)
                 return self.pinner.definitions(revision).with_image(image, revision)[0]
+            case RegisterContents(revision, contents):
+                return self.pinner.definitions(revision).with_contents(revision, contents)
             case Deploy():
                 return self.fleet.deploy(
                     action.node, self.revision(action.revision), action.parameters

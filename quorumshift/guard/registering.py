@@ -14,6 +14,7 @@ from quorumshift.guard.decisions.requests import FOLLOW, goes_back, is_automatic
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import RegisterVersion
 from quorumshift.guard.model.services import Services
+from quorumshift.guard.other_nodes import OtherNodes
 
 Json = dict[str, Any]
 
@@ -43,10 +44,27 @@ class Registrar:
             named = earlier
             request |= {"taskDefinition": earlier, "asServed": True}
         change = register(request)
-        if named and not data.request.image:
-            change |= self._for_earlier_version(data.request, self._definitions.resolve(named))
-        self._refuse_unfit(services, _primaries(services) | {services[0].name: change["to"]})
+        base = self._definitions.resolve(named) if named else ""
+        wanted = _primaries(services)
+        if revisions.edits_first_service(self._state, services, data.request, base):
+            change |= self._for_other_nodes(change, every_node=bool(data.request.every_node))
+            wanted |= change.get("beside", {})
+        elif named and not data.request.image:
+            change |= self._for_earlier_version(data.request, base)
+        self._refuse_unfit(services, wanted | {services[0].name: change["to"]})
         return change
+
+    def _for_other_nodes(self, change: Json, *, every_node: bool) -> Json:
+        """Return the other services' revisions with the first one's edit, or else a warning."""
+        new = self._definitions.contents(change["to"])
+        others = OtherNodes(self._deployments.definitions, self._state, self._services, new)
+        more: Json = {}
+        if warnings := others.warnings(every_node=every_node):
+            more["warnings"] = [*change.get("warnings", ()), *warnings]
+        if every_node:
+            actions = others.registrations()
+            more["beside"] = {name: self._executor.revision(actions[name]) for name in actions}
+        return more
 
     def _for_restart(self, name: str) -> Json:
         """Return the revision that runs a service's version again, wherever its tags point now."""

@@ -501,6 +501,8 @@ class PlanPreview:
     """For how long its first new node votes before the next one begins."""
     due: tuple[DueNode, ...] = ()
     """Why each node is due, and the rule that holds it now."""
+    minutes: int = 0
+    """About how long the next rolling deployment takes; 0: there is no estimate."""
 
 
 def preview_handover(

@@ -388,8 +388,11 @@ def summary(prospect: PlanPreview) -> str:
     return text
 
 
-def as_text(prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: int) -> str:
-    """Render the page. ``about``: which deployment is planned. ``rows``: see :func:`rows_of`."""
+def as_text(
+    prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: int, takes: str = ""
+) -> str:
+    """Render the page. ``about``: which deployment is planned. ``rows``: see :func:`rows_of`.
+    ``takes``: how long it takes."""
     found = prospect.plan
     names = {row.address: row.name for row in as_shown(rows)}
     nodes = NamedNodes(prospect.observation, names)
@@ -406,6 +409,7 @@ def as_text(prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: i
         "baking": f"the first new node {does} for {prospect.bake_seconds} s before the next begins"
         if prospect.bake_seconds
         else "",
+        "takes": takes,
         "waits": ", ".join(
             f"{nodes[one.address]} ({one.rule})" for one in prospect.due if one.rule
         ),
@@ -438,6 +442,7 @@ def uninstalled_page(found: Document, width: int) -> str:
     rows = [
         ("today", found["unguarded"]),
         ("guarded", found["guarded"]),
+        ("takes", found["takes"]),
         *(("first", f"{fix}.") for fix in found["fixes"]),
         ("next", "run `quorumshift install`"),
     ]

@@ -6,11 +6,17 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.cluster.state import COMPARE, ClusterState, parse_cluster_state
+from quorumshift.domain.cluster.state import (
+    ACTIVITY_SINCE,
+    COMPARE,
+    ClusterState,
+    parse_cluster_state,
+)
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.observing import REFUSAL
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
 from quorumshift.guard.decisions.identity import recognised
@@ -23,9 +29,14 @@ from tasks.wiring import answers_ping, wiring
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Observe the cluster, and check its identity. Takes and returns the same data as
-    ``tasks/observe.py``."""
+    ``tasks/observe.py``, but see ``ACTIVITY_SINCE``."""
     wired = wiring()
     fleet = deployments().fleet
+    if ACTIVITY_SINCE in event:
+        if wired.settings.observe_only:
+            return {"refusal": REFUSAL}
+        given_up = fleet.given_up_since(float(event[ACTIVITY_SINCE]))
+        return {"active": deployments().active() or "", "givenUp": given_up}
     try:
         identity = deployments().store.identity.read() or Identity()
         state = parse_cluster_state(observe(event, context))

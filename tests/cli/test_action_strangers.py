@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.cli.action import follow as action
+from quorumshift.cli.action import main as action
 from quorumshift.cli.action.aws_cli import CallFailed, call
 from quorumshift.cli.errors import ExitCode
 from tests.adapters.aws.loopback import DROPPED, PAGE, Reply, serving

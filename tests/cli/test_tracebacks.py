@@ -40,7 +40,7 @@ sys.argv = ["arms", next(iter(WAYS)), "--debug"]
 sys.exit(arms.main())
 """
 _ACTION = """
-from quorumshift.cli.action import follow as action
+from quorumshift.cli.action import main as action
 action.asked = {act}
 sys.exit(action.main())
 """

@@ -81,10 +81,11 @@ class Team:
         )
         self.load.start()
 
-    def _install_guard(self):
+    def draft(self, bake_seconds):
+        """Write the guard's configuration with ``init``."""
         self.run("init", "--from-service", f"main/{self.services[0]}")
         file = self.folder / "quorumshift.toml"
-        bake = f"[deployment]\nnode_bake_seconds = {self.world.real(300):.0f}\n"
+        bake = f"[deployment]\nnode_bake_seconds = {bake_seconds:.0f}\n"
         text = file.read_text()
         for line, instead in (("[deployment]\n", bake), *self.edits):
             assert line in text, text
@@ -92,6 +93,9 @@ class Team:
         file.write_text(text)
         self.configuration = load(file)
         (self.folder / "libraries" / "python").mkdir(parents=True)
+
+    def _install_guard(self):
+        self.draft(self.world.real(300))
         self.run("synth", "--format", "terraform", "--libraries", "libraries", "--output", _MODULE)
         (self.folder / "guard.tf").write_text(_GUARD)
         self.tofu.run("get")

@@ -30,6 +30,7 @@ class Runner:
     world: World
     job: str = "deploy"
     run_id: str = "4711"
+    every_seconds: float = 0.2
 
     def start(self, machine: str, **inputs: str) -> subprocess.Popen[str]:
         """The step begins; what it writes goes to :attr:`log`."""
@@ -89,5 +90,5 @@ class Runner:
             "GITHUB_OUTPUT": str(self.folder / "output"),
             "GITHUB_STEP_SUMMARY": str(self.folder / "summary"),
             "RUNNER_TEMP": str(self.folder),
-            "QUORUMSHIFT_EVERY_SECONDS": "0.2",
+            "QUORUMSHIFT_EVERY_SECONDS": str(self.every_seconds),
         }

@@ -260,7 +260,7 @@ def test_nothing_of_the_jobs_own_checkout_is_imported(runner: Runner, good: str)
 
 def test_it_needs_nothing_that_would_have_to_be_installed() -> None:
     done = subprocess.run(
-        [sys.executable, "-S", "-P", "-c", "import quorumshift.cli.action.follow"],
+        [sys.executable, "-S", "-P", "-c", "import quorumshift.cli.action.main"],
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         capture_output=True,
         text=True,

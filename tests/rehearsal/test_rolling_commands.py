@@ -79,7 +79,7 @@ def while_nothing_runs(stage: Stage) -> None:
     leader = next(one["address"] for one in nodes(stage) if one["leads"])
     order = [one["address"] for one in stage.json(0, "plan")["order"]]
     assert leader in order[1:]  # the first new node takes the leadership over, for its bake
-    assert "tolerance never below" in stage.run(0, "deploy", "--dry-run")[1]
+    assert "tolerance never below" in stage.run(0, "deploy", "--dry-run", "--every-node")[1]
     assert stage.json(0, "watch")["nodeByNode"]["replaced"] == 3
     stage.run(0, "report", "-o", str(stage.folder / "page.html"))
     assert "no deployment is held" in stage.run(4, "resume", "--yes")[1]
@@ -253,6 +253,7 @@ STEPS = (
     Step(
         while_nothing_runs,
         uses=(
+            "deploy --every-node",
             "resume --accept-cluster",
             "wait --timeout --config --region --profile --debug --output",
         ),

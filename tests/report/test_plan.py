@@ -126,6 +126,7 @@ def test_the_keys_of_the_json_do_not_change() -> None:
         "goal",
         "imagined",
         "irreversible",
+        "minutes",
         "observation",
         "order",
         "outlook",

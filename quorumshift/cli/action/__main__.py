@@ -2,6 +2,6 @@
 
 import sys
 
-from quorumshift.cli.action.follow import main
+from quorumshift.cli.action.main import main
 
 sys.exit(main())

@@ -1,23 +1,30 @@
-"""Calls Step Functions and ECS through the AWS CLI, which GitHub's runners include."""
+"""Calls Step Functions, ECS and Lambda through the AWS CLI, which GitHub's runners include."""
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
 import subprocess
 import tempfile
+import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.messages.execution import Event
 
+PATIENCE = 12
+"""How many calls in a row may fail, after the AWS CLI's own retries."""
 _CODE = re.compile(r"An error occurred \((\w+)\)")
 _ANSWERS = {
     "start-execution": ("executionArn",),
     "describe-execution": ("executionArn", "name", "status", "startDate", "input"),
     "get-execution-history": ("events",),
+    "list-executions": ("executions",),
+    "invoke": ("StatusCode",),
     "register-task-definition": ("taskDefinition",),
 }
 """The key that a valid response of each operation has."""
@@ -36,11 +43,13 @@ class CallFailed(Exception):
         self.passing = passing
 
 
-def call(operation: str, service: str = "stepfunctions", /, **parameters: str) -> dict[str, Any]:
-    """Make one call; ``parameters`` are the CLI's options. Raises ``CallFailed``, also for an
-    incomplete response: the AWS CLI prints nothing and exits with 0 if a proxy returns its own
-    page."""
-    command = ["aws", service, operation, "--output", "json"]
+def call(
+    operation: str, service: str = "stepfunctions", /, *words: str, **parameters: str
+) -> dict[str, Any]:
+    """Make one call; ``words`` and ``parameters`` are the CLI's arguments and options. Raises
+    ``CallFailed``, also for an incomplete response: the AWS CLI prints nothing and exits with 0 if
+    a proxy returns its own page."""
+    command = ["aws", service, operation, *words, "--output", "json"]
     for name, value in parameters.items():
         option = f"--{name.replace('_', '-')}"
         command += [option, value] if value else [option]
@@ -63,6 +72,32 @@ def call(operation: str, service: str = "stepfunctions", /, **parameters: str) -
         name = code[1] if code else ""
         raise CallFailed(name, said, passing=_is_passing(name, said))
     return _read(operation, done.stdout)
+
+
+def patiently(attempt: Callable[[], dict[str, Any]], pause: float) -> dict[str, Any]:
+    """Repeat a call while its failure may pass, ``pause`` seconds apart."""
+    for _ in range(PATIENCE):
+        try:
+            return attempt()
+        except CallFailed as error:
+            if not error.passing:
+                raise
+        time.sleep(pause)
+    return attempt()
+
+
+def invoke(function: str, event: dict[str, Any]) -> dict[str, Any]:
+    """Invoke a function that only reads, and return its result. Raises ``CallFailed``."""
+    with tempfile.TemporaryDirectory() as folder:
+        sent, received = Path(folder, "event.json"), Path(folder, "result.json")
+        sent.write_text(json.dumps(event), encoding="utf-8")
+        payload = f"fileb://{sent}"  # version 2 of the AWS CLI would take text for base64
+        answer = call("invoke", "lambda", str(received), function_name=function, payload=payload)
+        text = received.read_text(encoding="utf-8", errors="replace")
+    if "FunctionError" not in answer:
+        with contextlib.suppress(ValueError, TypeError):
+            return dict(json.loads(text))
+    raise CallFailed("", f"{function} has answered {text[:300]}", passing=True)
 
 
 def register(definition: dict[str, Any]) -> str:

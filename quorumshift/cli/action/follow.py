@@ -1,32 +1,24 @@
-"""The GitHub action: starts an execution of ``deploy``, follows it, and exits with its result.
-
-It needs only Python and the AWS CLI, which GitHub's runners have. Its input is the environment:
-``QUORUMSHIFT_…`` from ``action.yml``, ``GITHUB_…`` from the runner, and ``AWS_…`` from the step
-that assumed the role.
-"""
+"""Starts an execution of ``deploy``, or takes one that exists, and follows it in a job's log."""
 
 from __future__ import annotations
 
 import contextlib
 import json
-import os
-import signal
-import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from types import FrameType
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_execution
-from quorumshift.cli.action.aws_cli import CallFailed, History, call, register
-from quorumshift.cli.action.request import Asked, BadInput, asked
-from quorumshift.cli.errors import ExitCode, code_of, tracebacks_made_safe
+from quorumshift.cli.action.aws_cli import PATIENCE, CallFailed, History, call, patiently, register
+from quorumshift.cli.action.job import add_to_summary, set_output
+from quorumshift.cli.action.request import Asked, BadInput
+from quorumshift.cli.errors import ExitCode, code_of
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.recovery.rollback import names_of_handovers
-from quorumshift.domain.text import job_line, markdown, one_line, page
+from quorumshift.domain.text import markdown
 from quorumshift.report.github import JobLog, as_markdown
 from quorumshift.report.reading import Document, texts
 from quorumshift.report.record import record, titled
@@ -34,8 +26,6 @@ from quorumshift.report.timeline import Timeline
 from quorumshift.report.views import view_of
 from quorumshift.report.web.page import PageModel, as_html
 
-PATIENCE = 12
-"""How many polls in a row may fail, after the AWS CLI's own retries."""
 _AGAIN = (
     "This run had started its execution before. A re-run deploys nothing: it follows that execution"
 )
@@ -47,6 +37,11 @@ _NOTHING_NAMED = (
 )
 
 
+def poll_seconds(environment: Mapping[str, str]) -> float:
+    """Return the pause between two polls."""
+    return float(environment.get("QUORUMSHIFT_EVERY_SECONDS") or 10)
+
+
 class ExecutionFollower:
     """Follows one execution from its start to the job summary."""
 
@@ -54,7 +49,7 @@ class ExecutionFollower:
         self._asked = request
         self._environment = environment
         self._log = log
-        self._every = float(environment.get("QUORUMSHIFT_EVERY_SECONDS") or 10)
+        self._every = poll_seconds(environment)
         self._chronicle = Timeline()
         self._events: list[Event] = []
         self._execution: Execution | None = None
@@ -106,14 +101,7 @@ class ExecutionFollower:
         return str(json.loads(found["input"]).get("taskDefinition") or "current")
 
     def _patiently(self, operation: str, **parameters: str) -> dict[str, Any]:
-        for _ in range(PATIENCE):
-            try:
-                return call(operation, **parameters)
-            except CallFailed as error:
-                if not error.passing:
-                    raise
-            time.sleep(self._every)
-        return call(operation, **parameters)
+        return patiently(lambda: call(operation, **parameters), self._every)
 
     def follow(self) -> Document:
         """Log the execution until it ends, and return its record. Raises ``CallFailed`` if AWS
@@ -143,19 +131,23 @@ class ExecutionFollower:
         """Write the summary and the outputs, and return the exit code."""
         ending = ExecutionResult(found["ending"])
         again = "To try again, start a new run: a re-run of this one only reports it."
-        self._summarise("" if ending is ExecutionResult.DEPLOYED else again)
         self._put_out("ending", ending)
-        self._put_out("task-definition", table(found, "revision").get("to") or "")
-        self._put_out("deployment-id", found["deployment"] or "")
-        self._keep_report(str(found["deployment"] or ""))
-        for text in texts(table(found, "revision"), "warnings"):
-            self._log.warning("quorumshift", text)
+        self.report(found, "" if ending is ExecutionResult.DEPLOYED else again)
         if ending is ExecutionResult.DEPLOYED:
             self._log.notice("quorumshift", titled(found))
         else:
             self._log.error(titled(found), found["cause"])
             self._log.say(again)
         return code_of(ending)
+
+    def report(self, found: Document, footer: str) -> None:
+        """Write the summary, the warnings, and the outputs that describe the deployment."""
+        self._summarise(footer)
+        self._put_out("task-definition", table(found, "revision").get("to") or "")
+        self._put_out("deployment-id", found["deployment"] or "")
+        self._keep_report(str(found["deployment"] or ""))
+        for text in texts(table(found, "revision"), "warnings"):
+            self._log.warning("quorumshift", text)
 
     def _keep_report(self, deployment: str) -> None:
         """Write the deployment's HTML report to a file that a later step can upload."""
@@ -199,31 +191,20 @@ class ExecutionFollower:
         if self._execution:
             found = self._record(self._execution)
             page = as_markdown(found, self._chronicle, self._asked.console, footer)
-        _append(self._environment.get("GITHUB_STEP_SUMMARY"), f"{page}\n")
+        add_to_summary(self._environment, page)
 
     def _record(self, execution: Execution) -> Document:
         return record(execution, self._chronicle.place, time.time())
 
     def _put_out(self, name: str, value: str) -> None:
-        _append(self._environment.get("GITHUB_OUTPUT"), f"{name}={one_line(value)}\n")
+        set_output(self._environment, name, value)
 
 
-def main() -> int:
-    """Deploy and follow; return the exit code."""
-    signal.signal(signal.SIGTERM, _interrupt)
-    signal.signal(signal.SIGINT, _interrupt)
-    tracebacks_made_safe(job_line)
-    log = JobLog(sys.stdout)
-    try:
-        following = ExecutionFollower(asked(os.environ), os.environ, log)
-    except BadInput as error:
-        log.error("quorumshift", str(error))
-        return ExitCode.USAGE
+def deploy(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
+    """Deploy and follow; return the exit code. Raises ``BadInput``."""
+    following = ExecutionFollower(inputs, environment, log)
     try:
         following.start()
-    except BadInput as error:
-        log.error("quorumshift", str(error))
-        return ExitCode.USAGE
     except CallFailed as error:
         if error.passing:
             following.leave(f"{error}. Whether it was started is not known.")
@@ -241,16 +222,3 @@ def main() -> int:
     except KeyboardInterrupt:
         following.leave("The job was cancelled, which ends only the waiting.")
         return ExitCode.INTERRUPTED
-
-
-def _interrupt(number: int, frame: FrameType | None) -> None:
-    """Handle a cancelled job. The runner sends SIGINT, SIGTERM 7.5 s later, and kills at 10 s."""
-    signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    raise KeyboardInterrupt
-
-
-def _append(file: str | None, text: str) -> None:
-    if file:
-        with Path(file).open("a", encoding="utf-8") as opened:
-            opened.write(page(text))

@@ -16,6 +16,10 @@ from quorumshift.files import BadFile
 _MACHINE = re.compile(r"arn:aws[a-z-]*:states:[a-z0-9-]+:\d{12}:stateMachine:[\w-]{1,80}", re.ASCII)
 _SOURCE = re.compile(r"(?P<repository>[^@\s]+)@(?P<commit>[0-9a-f]{7,40})")
 _LONGEST_NAME = 80
+BEFORE, AFTER = "before", "after"
+SUCCESS = "success"
+_OUTCOMES = (SUCCESS, "failure", "cancelled", "skipped")
+"""The values of ``steps.<id>.outcome``."""
 
 
 class BadInput(Exception):
@@ -30,6 +34,8 @@ class Asked:
     ``name``, ``input``: the execution's name and JSON input.
     ``console``: a link; empty if the partition's console is unknown.
     ``definition``: a task definition from a file, which must be registered first.
+    ``wait``: on which side of another step's deployment this one is; empty: it deploys itself.
+    ``outcome``: how that other step has ended.
     """
 
     machine: str
@@ -37,6 +43,8 @@ class Asked:
     input: str
     console: str
     definition: dict[str, Any] | None = None
+    wait: str = ""
+    outcome: str = ""
 
     def naming(self, revision: str) -> Asked:
         """Return the inputs with their task definition file replaced by its registered revision."""
@@ -52,6 +60,11 @@ class Asked:
     def execution(self) -> str:
         """The execution's ARN, which is known before it is started."""
         return self.machine.replace(":stateMachine:", ":execution:", 1) + f":{self.name}"
+
+    @property
+    def observer(self) -> str:
+        """The name of the service's function ``Observe``."""
+        return self.machine.rpartition(":")[2].removesuffix("-deploy") + "-observe"
 
     @property
     def handovers(self) -> str:
@@ -74,6 +87,11 @@ def asked(environment: Mapping[str, str]) -> Asked:
         )
     name = _name(environment)
     request = _request(environment)
+    wait = environment.get("QUORUMSHIFT_WAIT", "").strip()
+    outcome = environment.get("QUORUMSHIFT_OUTCOME", "").strip()
+    if wait or outcome:
+        _check_waiting(wait, outcome, request)
+        return Asked(machine, name, "{}", "", wait=wait, outcome=outcome)
     file = str(request.get("taskDefinition", ""))
     if names_a_file(file) and "source" in request:
         raise BadInput("source and task-definition: only one of them may say what to deploy")
@@ -83,6 +101,28 @@ def asked(environment: Mapping[str, str]) -> Asked:
         raise BadInput(f"task-definition: {error}") from None
     plain = Asked(machine, name, json.dumps(request, sort_keys=True), "", definition)
     return replace(plain, console=execution_page(plain.execution))
+
+
+def _check_waiting(wait: str, outcome: str, request: Mapping[str, object]) -> None:
+    if outcome and wait != AFTER:
+        raise BadInput("outcome: is only for a step with wait: after; write that, or leave it out")
+    if wait not in (BEFORE, AFTER):
+        raise BadInput(f"wait: {wait!r} is not usable; write {BEFORE} or {AFTER}")
+    if wait == AFTER and outcome not in _OUTCOMES:
+        raise BadInput(
+            f"outcome: {outcome!r} is not usable; write ${{{{ steps.ID.outcome }}}}, with the id "
+            "of the step that deploys"
+        )
+    if keys := sorted(request.keys() - {"initiator"}):
+        inputs = re.sub("([A-Z])", r"-\1", ", ".join(keys)).lower()
+        raise BadInput(f"wait: a step that waits deploys nothing; leave out {inputs}")
+
+
+def _flag(environment: Mapping[str, str], name: str) -> bool | None:
+    text = environment.get(f"QUORUMSHIFT_{name.upper().replace('-', '_')}", "").strip()
+    if text not in ("", "true", "false"):
+        raise BadInput(f"{name}: {text!r} is not usable; write true or false")
+    return text == "true" if text else None
 
 
 def _name(environment: Mapping[str, str]) -> str:
@@ -102,10 +142,10 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
         "initiator": _initiator(environment),
     }
     request: dict[str, object] = {key: text.strip() for key, text in given.items() if text}
-    if irreversible := environment.get("QUORUMSHIFT_IRREVERSIBLE", "").strip():
-        if irreversible not in ("true", "false"):
-            raise BadInput(f"irreversible: {irreversible!r} is not usable; write true or false")
-        request["irreversible"] = irreversible == "true"
+    if (irreversible := _flag(environment, "irreversible")) is not None:
+        request["irreversible"] = irreversible
+    if _flag(environment, "every-node"):  # only then: older stacks refuse the key
+        request["everyNode"] = True
     if source := environment.get("QUORUMSHIFT_SOURCE", "").strip():
         parts = _SOURCE.fullmatch(source)
         if not parts:

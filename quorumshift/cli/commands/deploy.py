@@ -77,6 +77,12 @@ def add_to(command: Any) -> None:
         "with --image if you like",
     )
     command.add_argument(
+        "--every-node",
+        action="store_true",
+        help="with a service for each node: the others get what --task-definition changes in the "
+        "first, and not only its image",
+    )
+    command.add_argument(
         "--irreversible",
         action=argparse.BooleanOptionalAction,
         help="the old version cannot read what the new one stores, so it cannot be rolled back "
@@ -168,6 +174,7 @@ def run(options: argparse.Namespace) -> int:
     request = {
         "image": options.image,
         "taskDefinition": None if file else options.task_definition,
+        "everyNode": options.every_node or None,
         "irreversible": options.irreversible,
         "approval": options.approval_at or options.approval,
         "whenBusy": REPLACE if options.replace else None,

@@ -162,14 +162,16 @@ class _Installer:
         changes: Sequence[ResourceChange],
         text: str,
         nodes: Sequence[NodeRow] = (),
+        note: str = "",
     ) -> int:
-        """Print the result, and return its exit code."""
+        """Print the result, and return its exit code. ``note``: what to say before ``text``."""
         from quorumshift.domain.data import to_json
         from quorumshift.install.changes import StackEnding
         from quorumshift.report.nodes import node_table
 
         lists = {"changes": to_json(tuple(changes)), "nodes": to_json(tuple(nodes))}
-        lines = [*(node_table(nodes, width=width()) if nodes else ()), *folded("", text, width())]
+        lines = [*node_table(nodes, width=width())] if nodes else []
+        lines += [line for part in (note, text) if part for line in folded("", part, width())]
         document = {"ending": ending, "message": text, **lists, "keys": self.keys}
         put(self.options.output, document, lambda: "\n".join(lines))
         codes = {StackEnding.REFUSED: ExitCode.REFUSED, StackEnding.UNDONE: ExitCode.ROLLED_BACK}
@@ -359,6 +361,7 @@ def _show_locks(job: _Installer, ending: StackEnding, changes: Sequence[Resource
     from quorumshift.adapters.aws.functions import call
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.cli.commands.status import look_at_cluster
+    from quorumshift.cli.guard_fleet import estimate_for
     from quorumshift.domain.cluster.observation import RaftRole
     from quorumshift.names import KEEP
 
@@ -381,7 +384,8 @@ def _show_locks(job: _Installer, ending: StackEnding, changes: Sequence[Resource
     text = f"Guarded: {count}. Deploy as you always do."
     if not guarded:
         text = f"Installed, but {count}. `quorumshift status` says why."
-    code = job.end(ending, changes, text, nodes)
+    takes = f"A deployment takes {estimate_for(service).text}." if guarded else ""
+    code = job.end(ending, changes, text, nodes, takes)
     return code if guarded or busy else ExitCode.BROKEN
 
 

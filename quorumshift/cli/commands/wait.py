@@ -7,31 +7,26 @@ import math
 import subprocess
 import sys
 import time
+from dataclasses import dataclass
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.watch import add_timeout, conclude, show_to_the_end
+from quorumshift.cli import waiting
+from quorumshift.cli.commands.watch import add_timeout, show_to_the_end
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import CODES, Service, add_options, put, tell, with_service
-from quorumshift.domain.data import table
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 
 if TYPE_CHECKING:
-    from quorumshift.domain.messages.execution import Execution
-
-_PAUSE_SECONDS = 3.0
-_SHOWS_SECONDS = 9.0
-"""How long ECS may take to show a deployment."""
-_MOST_EXECUTIONS = 50
+    from quorumshift.report.reading import Document
 
 
 def add_to(command: Any) -> None:
     """Define the command's description and options."""
     command.description = (
         "Run your own deployment, such as `terraform apply`, and wait for the guard's verdict on "
-        "it. The exit code is 0 only if every node has the new version, or nothing was deployed."
+        "it, also if your command fails. The exit code is 0 only if your command has succeeded, "
+        "and all that it has deployed is good."
     )
     command.epilog = CODES
     add_timeout(command)
@@ -56,74 +51,61 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         if show_to_the_end(service, last, options, _left(deadline)).running:
             why = f"--timeout has passed, and {options.program[0]} was not run: {last.name} goes on"
             return say("wait", why, ExitCode.BROKEN)
+    guard = _Guard(service, options, deadline)
     last = next(service.executions.newest(1), None)
-    began = time.time()
+    before = waiting.Baseline(time.time(), last.id if last else "", guard.active())
     try:
         code = subprocess.run(options.program, stdout=sys.__stderr__, check=False).returncode
     except OSError as error:
         raise InvalidRequest(f"{options.program[0]} cannot be run: {error.strerror}") from None
-    if code:
-        why = f"{options.program[0]} ended with {code}; `quorumshift status` shows what it began"
-        return say("wait", why, ExitCode.BROKEN)
-    return _verdict(service, options, last, began, deadline)
+    tool_error = f"{options.program[0]} ended with {code}" if code else ""
+    if tool_error:
+        tell(f"{tool_error}; waiting for the guard's verdict on what it has begun")
+    outcome = waiting.wait_for_outcome(guard, before, tool_error, deadline)
+    _print(outcome, code, options.output)
+    return outcome.code
+
+
+def _print(outcome: waiting.Outcome, tool_code: int, form: str) -> None:
+    from quorumshift.report.record import as_text
+
+    of_tool = {"toolExitCode": tool_code} if tool_code else {}
+    if outcome.record:
+        document = {**outcome.record, **of_tool}
+        put(form, document, lambda: as_text(document))
+    elif outcome.unchanged:
+        put(form, {"unchanged": True, **of_tool}, lambda: waiting.UNCHANGED)
+    for error in outcome.errors:
+        say("wait", error, outcome.code)
 
 
 def _left(deadline: float) -> float:
-    return max(_PAUSE_SECONDS, deadline - time.monotonic())
+    return max(waiting.PAUSE_SECONDS, deadline - time.monotonic())
 
 
-def _verdict(
-    service: Service,
-    options: argparse.Namespace,
-    last: Execution | None,
-    began: float,
-    deadline: float,
-) -> int:
-    """Follow each execution after ``last``, until one has not deployed or ECS is at rest. A tool
-    that updates one service after the other may cause several."""
-    from quorumshift.report.record import record
+@dataclass(frozen=True, slots=True)
+class _Guard:
+    """Implements ``waiting.Guard`` for the terminal."""
 
-    verdict, since = None, time.monotonic()
-    while True:
-        # In this order, or a deployment could begin and end between the two.
-        active = service.deployments.active()
-        if execution := _first_after(service, last):
-            last = show_to_the_end(service, execution, options, _left(deadline))
-            if last.running:
-                conclude(service, last, options.output)
-                return _timed_out(f"watch {last.name}")
-            document = record(last, service.executions.place(last.id), time.time())
-            ended, since = ExecutionResult(document["ending"]), time.monotonic()
-            if ended is ExecutionResult.DEPLOYED and table(document, "nodeByNode").get("restores"):
-                conclude(service, last, options.output)
-                return ExitCode.ROLLED_BACK
-            if ended not in (ExecutionResult.DEPLOYED, ExecutionResult.SKIPPED):
-                return conclude(service, last, options.output)
-            verdict = last if ended is ExecutionResult.DEPLOYED else verdict
-            continue
-        waited = time.monotonic() - since
-        if not active and (verdict or waited >= _SHOWS_SECONDS):
-            break
-        if active and time.monotonic() >= deadline:
-            return _timed_out("status")
-        if waited >= 2 * EVERY_SECONDS:
-            why = f"no execution follows {active}; `quorumshift status` says whether it is held"
-            return say("wait", why, ExitCode.BROKEN)
-        time.sleep(_PAUSE_SECONDS)
-    if verdict:
-        return conclude(service, verdict, options.output)
-    if why := service.node_by_node and service.node_by_node.given_up_since(began):
-        return say("wait", f"ECS has rolled it back by itself: {why}", ExitCode.ROLLED_BACK)
-    put(options.output, {"unchanged": True}, lambda: "Unchanged: ECS has deployed nothing.")
-    return ExitCode.DEPLOYED
+    service: Service
+    options: argparse.Namespace
+    deadline: float
 
+    def active(self) -> str:
+        return self.service.deployments.active() or ""
 
-def _timed_out(command: str) -> int:
-    why = f"--timeout has passed; the deployment goes on, and `quorumshift {command}` shows it"
-    return say("wait", why, ExitCode.BROKEN)
+    def executions_after(self, last: str) -> list[str]:
+        newest = self.service.executions.newest(waiting.MOST_EXECUTIONS)
+        return list(takewhile(lambda arn: arn != last, (execution.id for execution in newest)))
 
+    def follow(self, execution: str) -> Document:
+        from quorumshift.report.record import record
 
-def _first_after(service: Service, last: Execution | None) -> Execution | None:
-    newest = service.executions.newest(_MOST_EXECUTIONS)
-    later = list(takewhile(lambda one: not last or one.id != last.id, newest))
-    return later[-1] if later else None
+        executions = self.service.executions
+        described = executions.describe(execution)
+        described = show_to_the_end(self.service, described, self.options, _left(self.deadline))
+        return record(described, executions.place(execution), time.time())
+
+    def given_up_since(self, at: float) -> str:
+        reader = self.service.node_by_node
+        return reader.given_up_since(at) if reader else ""

@@ -22,6 +22,9 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.data import from_json, stored_as
 from quorumshift.domain.releases import StackRelease
 
+ACTIVITY_SINCE = "activitySince"
+"""The key with which the GitHub action asks a guard's ``Observe`` only what ECS is deploying, and
+what it has given up since these epoch seconds."""
 COMPARE = "compare"
 """The key with which a command asks ``Observe`` to compare the members' copies too."""
 MOST_NODES = 36

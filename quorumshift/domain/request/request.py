@@ -21,7 +21,7 @@ _LONGEST_TEXT = 256
 KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
-    *("asServed", "skipBake"),
+    *("asServed", "skipBake", "everyNode"),
 )
 _WEAKENING = ("ignoreAlarms", "overrideFreeze", "skipSnapshot", "skipBake")
 """Keys that switch a safeguard off. They are never suggested."""
@@ -80,6 +80,7 @@ class Request:
     ``follow``: deploy nothing, and guard the rolling deployment that ECS makes.
     ``restart``: the one service to deploy again, if each node has a service.
     ``skip_bake``: a rolling deployment does not wait for the bake of its first node.
+    ``every_node``: what the revision changes in the first service is changed in the others too.
     """
 
     deployment_config: str
@@ -98,6 +99,7 @@ class Request:
     follow: bool | None = None
     restart: str | None = None
     skip_bake: bool | None = None
+    every_node: bool | None = None
 
     @property
     def goes_back(self) -> bool:
@@ -175,6 +177,7 @@ def parse_request(
         skip_snapshot=_flag(value, "skipSnapshot"),
         as_served=_flag(value, "asServed"),
         skip_bake=_flag(value, "skipBake") or None,
+        every_node=_flag(value, "everyNode") or None,
     )
 
 

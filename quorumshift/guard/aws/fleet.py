@@ -127,6 +127,10 @@ class Fleet:
             )
         return services
 
+    def given_up_since(self, at: float) -> str:
+        """Return the event with which ECS has given up a deployment since then, or empty."""
+        return next(filter(None, (service.given_up_since(at) for service in self.services())), "")
+
     def survey(self) -> tuple[ServiceState, ...]:
         """Describe all services with their tasks. The policy for an earlier release's `stop` allows
         no task to be read; then the revisions alone must do."""

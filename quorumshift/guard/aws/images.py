@@ -6,6 +6,7 @@ Docker label keeps the team's own reference, so the copy can be told from theirs
 
 from __future__ import annotations
 
+import copy
 import json
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
@@ -98,6 +99,22 @@ def _image_of(container: Json) -> Image:
     return Image(container["name"], name if pinned else reference, digest_of(reference), pinned)
 
 
+def _unpin(container: dict[str, Any]) -> None:
+    if (image := _image_of(container)).pinned:
+        container["image"] = image.name
+        del container["dockerLabels"][LABEL]
+        if not container["dockerLabels"]:
+            del container["dockerLabels"]
+
+
+def without_pins(contents: Json) -> dict[str, Any]:
+    """Return a copy of a revision's contents that has the team's own tags."""
+    unpinned = copy.deepcopy(dict(contents))
+    for container in unpinned["containerDefinitions"]:
+        _unpin(container)
+    return unpinned
+
+
 def _container_settings(container: Json) -> dict[str, Any]:
     """Return a container's settings in a comparable form, without its image and our label."""
     labels = {
@@ -139,15 +156,7 @@ class Pinner:
 
     def unpinned(self, revision: str) -> str:
         """Return the ARN of an active revision like this one, but with the team's own tags."""
-
-        def unpin(container: dict[str, Any]) -> None:
-            if (image := _image_of(container)).pinned:
-                container["image"] = image.name
-                del container["dockerLabels"][LABEL]
-                if not container["dockerLabels"]:
-                    del container["dockerLabels"]
-
-        return self.definitions(revision).edited(revision, unpin)
+        return self.definitions(revision).edited(revision, _unpin)
 
     def why_gone(self, versions: Versions) -> str:
         """Say which of their images ECR no longer has; empty: none, as far as it can be asked."""

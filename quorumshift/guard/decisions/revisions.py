@@ -18,7 +18,7 @@ from quorumshift.guard.model.versions import Versions
 
 def wanted_revisions(data: DeployState, services: Services) -> Mapping[str, str | Register]:
     """Return the revision of each service that a request deploys. The request is for the first one.
-    The others get its image, or in a rollback the version that they ran beside that one."""
+    The others get its image, unless revisions were registered for them beside that one."""
     first, *others = services
     revision = data.revision
     if data.data.get(FOLLOW):
@@ -111,11 +111,18 @@ def versions_beside(stored: State, services: Services, request: Request, revisio
     first = services[0]
     if request.image or request.task_definition in (None, CURRENT):
         return {}
-    if revision == first.primary.revision and not goes_back(request):
+    if (request.every_node or revision == first.primary.revision) and not goes_back(request):
         return {}
     return next(
         (one for one in stored.ways_back(services) if one[first.name].revision == revision), {}
     )
+
+
+def edits_first_service(stored: State, services: Services, request: Request, revision: str) -> bool:
+    """Whether the request names a ``revision`` (ARN) whose settings other services may lack."""
+    if len(services) == 1 or request.task_definition in (None, CURRENT):
+        return False
+    return not versions_beside(stored, services, request, revision)
 
 
 def changing(services: Services, versions: Versions) -> list[str]:

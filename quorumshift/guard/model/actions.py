@@ -139,7 +139,15 @@ class RegisterWithImage(Action):
     image_of: str
 
 
-Register = RegisterVersion | RegisterUnpinned | RegisterWithImage
+@dataclass(frozen=True, slots=True)
+class RegisterContents(Action):
+    """The same for a successor of ``revision`` with these ``contents``, which may hold secrets."""
+
+    revision: str
+    contents: dict[str, Any] = field(repr=False)
+
+
+Register = RegisterVersion | RegisterUnpinned | RegisterWithImage | RegisterContents
 
 
 @dataclass(frozen=True, slots=True)

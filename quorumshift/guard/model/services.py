@@ -194,10 +194,15 @@ class ServiceState:
 
     @property
     def surges(self) -> bool:
-        """Whether ECS may start a task before it stops one. It rounds the limit down."""
+        """Whether ECS may start a task before it stops one."""
+        return self.spare_tasks > 0
+
+    @property
+    def spare_tasks(self) -> int:
+        """How many tasks ECS may run beyond the desired count. It rounds the limit down."""
         percent = (self.described.get("deploymentConfiguration") or {}).get("maximumPercent") or 200
         desired = int(self.described["desiredCount"])
-        return desired * int(percent) // 100 > desired
+        return desired * int(percent) // 100 - desired
 
     def why_failed(self, deployment: str) -> str:
         """Why ECS's circuit breaker or alarms gave this deployment up; empty: they did not."""

@@ -56,3 +56,76 @@ def test_an_earlier_rollback_does_not_count_if_nothing_is_deployed(tmp_path, mon
         assert at.json(0, "wait apply") == {"unchanged": True}
         applying(at, monkeypatch, deploys=False, code=7)
         assert "apply ended with 7" in at.run(1, "wait apply")
+        assert at.json(1, "wait apply") == {"unchanged": True, "toolExitCode": 7}
+
+
+@pytest.mark.parametrize(
+    ("shape", "faults", "code", "verdict"),
+    [
+        ("static,unbaked", "", 1, "Deployed execution follow-"),
+        ("double", "bad:voter@0+8", 3, "Rolled back (VoterCrashed)"),
+    ],
+)
+def test_a_tool_that_fails_still_gets_its_verdict(
+    shape, faults, code, verdict, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
+    with terminal(shape, tmp_path, faults) as at:
+        applying(at, monkeypatch, lasts=3, code=255)
+        said = at.run(code, "wait apply")
+    assert verdict in said
+    assert "quorumshift wait: apply ended with 255" in said
+
+
+def test_a_tool_that_fails_during_an_earlier_hold_is_reported_soon(tmp_path, monkeypatch):
+    with terminal("double,hold", tmp_path, "bad:voter@0+8") as at:
+        at.somebody_deploys()
+        at.until_ended()
+        applying(at, monkeypatch, deploys=False, code=7)
+        began = at.world.hub.now
+        assert "whether it is held" in at.run(1, "wait apply")
+        assert at.world.hub.now - began < 60
+
+
+def test_a_last_service_that_ecs_shows_late_is_waited_for(tmp_path, monkeypatch):
+    with terminal("static,unbaked", tmp_path) as at:
+        ecs, hub, revision = at.world.service, at.world.hub, at.world.register(FIRST)
+
+        def in_turn(*_, **__):
+            ecs.update("node-1", revision)
+            ecs.update("node-2", revision)
+            hub.sleep(300)
+            hub.after(6, lambda: ecs.update("node-3", revision))
+            return SimpleNamespace(returncode=0)
+
+        monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=in_turn))
+        at.run(0, "wait apply")
+        assert at.revisions() == ["12"] * 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("apart", "is_held"), [(4, False), (200, True)])
+def test_a_loop_that_outlasts_the_rollback_is_red_and_its_fix_gets_in(
+    apart, is_held, tmp_path, monkeypatch
+):
+    def looping(version, pauses):
+        def run(*_, **__):
+            revision = at.world.register(version)
+            for name, seconds in zip(at.world.service.counts, pauses, strict=True):
+                at.world.hub.sleep(seconds)
+                at.world.service.update(name, revision)
+            return SimpleNamespace(returncode=0)
+
+        monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=run))
+
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
+    with terminal("static,outside,unbaked", tmp_path, "bad:crashes@0") as at:
+        looping(FIRST, (0, 20, 400))
+        assert "is under way or held" in at.run(3, "wait apply")
+        at.wait(20)
+        looping("fix", (0, apart, apart))
+        at.run(int(is_held), "wait apply")
+        if is_held:  # as docs/reference/pipelines.md says
+            at.wait(120)
+            at.run(0, "resume --yes")
+        assert at.revisions() == ["13"] * 3

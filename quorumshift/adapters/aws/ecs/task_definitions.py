@@ -139,7 +139,7 @@ class EcsTaskDefinitions:
 
     def why_file_self_promoting(self, contents: dict[str, Any], name: str) -> str:
         """Like :meth:`why_self_promoting`, for a task definition that need not be registered."""
-        container = self._find_container(contents)
+        container = self.find_container(contents)
         variables = {
             one.get("name"): one.get("value") for one in container.get("environment") or ()
         }
@@ -147,7 +147,7 @@ class EcsTaskDefinitions:
 
     def image(self, task_definition: str) -> str:
         """The image of the service's container in this revision."""
-        return str(self._find_container(self._describe(task_definition)[0])["image"])
+        return str(self.find_container(self._describe(task_definition)[0])["image"])
 
     def container_name(self, contents: Mapping[str, Any]) -> str:
         """The name that the service's container has in a revision, or else the configured one."""
@@ -174,9 +174,9 @@ class EcsTaskDefinitions:
         """
         base = base or self.live()
         wanted, tags = self._describe(base)
-        if self._find_container(wanted)["image"] == image and self.is_active(base):
+        if self.find_container(wanted)["image"] == image and self.is_active(base):
             return base, False
-        self._find_container(wanted)["image"] = image
+        self.find_container(wanted)["image"] = image
         newest = next(iter(self._arns()), base)
         if newest != base and self._describe(newest)[0] == wanted:
             return newest, False
@@ -184,11 +184,22 @@ class EcsTaskDefinitions:
 
     def edited(self, base: str, edit: Callable[[dict[str, Any]], None]) -> str:
         """ARN of an active revision like ``base`` (ARN), after ``edit`` has changed each of its
-        containers in place. It is registered unless it is ``base``, or one of the newest."""
-        wanted, tags = self._describe(base)
-        before = copy.deepcopy(wanted)
+        containers in place."""
+        before, tags = self._describe(base)
+        wanted = copy.deepcopy(before)
         for container in wanted["containerDefinitions"]:
             edit(container)
+        return self._successor(base, before, wanted, tags)
+
+    def with_contents(self, base: str, wanted: dict[str, Any]) -> str:
+        """ARN of an active revision with these contents, and the tags of ``base`` (ARN)."""
+        before, tags = self._describe(base)
+        return self._successor(base, before, wanted, tags)
+
+    def _successor(
+        self, base: str, before: dict[str, Any], wanted: dict[str, Any], tags: list[dict[str, str]]
+    ) -> str:
+        """Register ``wanted``, unless it is ``base`` or one of the newest revisions."""
         if wanted == before and self.is_active(base):
             return base
         same = (one for one in self._arns()[:_MOST_COMPARED] if self._describe(one)[0] == wanted)
@@ -218,7 +229,7 @@ class EcsTaskDefinitions:
             )
         if not all(one.get("name") for one in containers):
             raise InvalidRequest(f"{file}: a container has no name; give it one")
-        return self._find_container(wanted)
+        return self.find_container(wanted)
 
     def register_file(self, wanted: dict[str, Any]) -> str:
         """Return the ARN of an active revision with these contents: the live one, the newest one,
@@ -268,7 +279,8 @@ class EcsTaskDefinitions:
     def _operation(self, name: str) -> Any:
         return self._ecs.meta.service_model.operation_model(name)
 
-    def _find_container(self, revision: dict[str, Any]) -> dict[str, Any]:
+    def find_container(self, revision: Mapping[str, Any]) -> dict[str, Any]:
+        """The service's container in a revision's contents. Raises ``MissingResource``."""
         for container in revision["containerDefinitions"]:
             if container["name"] == self.container_name(revision):
                 return cast(dict[str, Any], container)

@@ -1,0 +1,42 @@
+"""The GitHub action: deploys, or waits for another step's deployment, and exits with the result.
+
+It needs only Python and the AWS CLI, which GitHub's runners have. Its input is the environment:
+``QUORUMSHIFT_…`` from ``action.yml``, ``GITHUB_…`` from the runner, and ``AWS_…`` from the step
+that assumed the role.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from types import FrameType
+
+from quorumshift.cli.action.follow import deploy
+from quorumshift.cli.action.request import BadInput, asked
+from quorumshift.cli.action.wait import wait
+from quorumshift.cli.errors import ExitCode, tracebacks_made_safe
+from quorumshift.domain.text import job_line
+from quorumshift.report.github import JobLog
+
+
+def main() -> int:
+    """Run the step; return the exit code."""
+    signal.signal(signal.SIGTERM, _interrupt)
+    signal.signal(signal.SIGINT, _interrupt)
+    tracebacks_made_safe(job_line)
+    log = JobLog(sys.stdout)
+    try:
+        inputs = asked(os.environ)
+        step = wait if inputs.wait else deploy
+        return step(inputs, os.environ, log)
+    except BadInput as error:
+        log.error("quorumshift", str(error))
+        return ExitCode.USAGE
+
+
+def _interrupt(number: int, frame: FrameType | None) -> None:
+    """Handle a cancelled job. The runner sends SIGINT, SIGTERM 7.5 s later, and kills at 10 s."""
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    raise KeyboardInterrupt

@@ -1,0 +1,138 @@
+"""Waits for the guard's verdict on what another tool has deployed.
+
+``quorumshift wait`` and the GitHub action share it, so it needs only the standard library.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from dataclasses import dataclass, replace
+from typing import Protocol
+
+from quorumshift.cli.errors import ExitCode, code_of
+from quorumshift.domain.data import table
+from quorumshift.domain.messages.execution import ExecutionResult
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.report.reading import Document
+
+PAUSE_SECONDS = 3.0
+MOST_EXECUTIONS = 50
+"""How many executions one run of a tool may cause."""
+UNCHANGED = "Unchanged: ECS has deployed nothing."
+_SHOWS_SECONDS = 9.0
+"""How long ECS may take to show a deployment."""
+
+
+class Guard(Protocol):
+    """What waiting needs to know of a guard. Executions are named by their ARNs."""
+
+    def active(self) -> str:
+        """Return the deployment that is open, held, or not followed yet; empty: there is none."""
+
+    def executions_after(self, last: str) -> list[str]:
+        """Return the executions that have started after ``last``, newest first."""
+
+    def follow(self, execution: str) -> Document:
+        """Show an execution until it ends or the time is up, and return its record."""
+
+    def given_up_since(self, at: float) -> str:
+        """Return why ECS has given a deployment up since then; empty: it has not."""
+
+
+@dataclass(frozen=True, slots=True)
+class Baseline:
+    """How the guard was before the tool ran, ``at`` these epoch seconds. ``execution``: its newest
+    one. ``active``: the deployment that was unfinished. Each may be empty."""
+
+    at: float
+    execution: str
+    active: str
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """How the waiting has ended."""
+
+    code: ExitCode
+    record: Document | None = None
+    """Of the execution that decides."""
+    errors: tuple[str, ...] = ()
+    """What has gone wrong, beyond what that record says."""
+    unchanged: bool = False
+
+
+def wait_for_outcome(
+    guard: Guard, before: Baseline, tool_error: str, deadline: float = math.inf
+) -> Outcome:
+    """Wait for the verdict, and join it with the tool's own result. ``tool_error``: how the tool
+    has failed; empty: it has not. ``deadline``: in the time of ``time.monotonic``."""
+    outcome = _verdict(guard, before, deadline, tool_failed=bool(tool_error))
+    if outcome.code is ExitCode.ROLLED_BACK and (later := guard.active()):
+        # A script may have taken the bad version on to its next service.
+        why = f"deployment {later} is under way or held; `quorumshift status` shows it"
+        outcome = replace(outcome, errors=(*outcome.errors, why))
+    if not tool_error:
+        return outcome
+    if outcome.record and outcome.code is ExitCode.DEPLOYED:
+        tool_error += (
+            ", although what it had begun is deployed. It may have left services out: read its "
+            "error, and run it again. If it gave up waiting for ECS, see "
+            "`quorumshift manual pipelines`"
+        )
+    code = outcome.code if outcome.code is ExitCode.ROLLED_BACK else ExitCode.BROKEN
+    return replace(outcome, code=code, errors=(*outcome.errors, tool_error))
+
+
+def _verdict(guard: Guard, before: Baseline, deadline: float, *, tool_failed: bool) -> Outcome:
+    """Follow each new execution, until one has not deployed or ECS is at rest. A tool that updates
+    one service after the other may cause several."""
+    good = None
+    last = before.execution
+    tool_ended = unfollowed_since = time.monotonic()
+    while True:
+        is_shown = time.monotonic() - tool_ended >= _SHOWS_SECONDS
+        # In this order, or a deployment could begin and end between the two.
+        active = guard.active()
+        if later := guard.executions_after(last):
+            last = later[-1]
+            record = guard.follow(last)
+            if failure := _failure(record):
+                return failure
+            if record["ending"] == ExecutionResult.DEPLOYED:
+                good = record
+            unfollowed_since = time.monotonic()
+            continue
+        if is_shown and not active:
+            return _at_rest(good, guard.given_up_since(before.at))
+        if active and time.monotonic() >= deadline:
+            return Outcome(ExitCode.BROKEN, errors=(_timed_out("status"),))
+        began_nothing = tool_failed and is_shown and active == before.active
+        if began_nothing or time.monotonic() - unfollowed_since >= 2 * EVERY_SECONDS:
+            why = f"no execution follows {active}; `quorumshift status` says whether it is held"
+            return Outcome(ExitCode.BROKEN, errors=(why,))
+        time.sleep(PAUSE_SECONDS)
+
+
+def _failure(record: Document) -> Outcome | None:
+    """Return the outcome if this execution rules a success out."""
+    ending = ExecutionResult(record["ending"])
+    if ending is ExecutionResult.RUNNING:
+        return Outcome(ExitCode.BROKEN, record, (_timed_out(f"watch {record['execution']}"),))
+    if ending is ExecutionResult.DEPLOYED and table(record, "nodeByNode").get("restores"):
+        return Outcome(ExitCode.ROLLED_BACK, record)
+    if ending in (ExecutionResult.DEPLOYED, ExecutionResult.SKIPPED):
+        return None
+    return Outcome(code_of(ending), record)
+
+
+def _at_rest(good: Document | None, given_up: str) -> Outcome:
+    """Return the outcome if no execution has failed. ``good``: the last that has deployed."""
+    if given_up:
+        why = f"ECS has rolled it back by itself: {given_up}"
+        return Outcome(ExitCode.ROLLED_BACK, errors=(why,))
+    return Outcome(ExitCode.DEPLOYED, good, unchanged=good is None)
+
+
+def _timed_out(command: str) -> str:
+    return f"--timeout has passed; the deployment goes on, and `quorumshift {command}` shows it"

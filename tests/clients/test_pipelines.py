@@ -1,0 +1,188 @@
+"""The manual's lines for each tool deploy a good version, a bad one and the fix to one real etcd.
+
+python -m tests.clients.test_pipelines FOLDER [opentofu aws-cli ecs-deploy action]
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from dataclasses import asdict
+from pathlib import Path
+
+import pytest
+
+from awsstage.core.processes import die_with_parent
+from awsstage.core.quick import import_moto
+from awsstage.ecr.images import registry
+from awsstage.stage import Stage
+from quorumshift_rehearsal.deploying.execution import machine_arn
+from quorumshift_rehearsal.programs import images
+from quorumshift_rehearsal.samples import ROOT
+from tests.clients.team import SECONDS, Team
+from tests.clients.test_bad_versions import SPEED, show
+from tests.clients.tofu import PROGRAM
+from tests.github.test_workflows import inputs_of_a_push
+from tests.pages.blocks import blocks
+from tests.rehearsal.action_runner import Runner
+
+LINES = {
+    block.heading: block.text for block in blocks() if block.page == "docs/reference/pipelines.md"
+}
+WAIT = "quorumshift wait -- "
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(2400)
+@pytest.mark.skipif(
+    not (PROGRAM.exists() and shutil.which("ecs")),
+    reason="scripts/servers.sh has not installed opentofu and ecs-deploy",
+)
+def test_each_pipeline_has_the_colour_of_its_version(tmp_path):
+    """In a process of its own, because a process can have only one stage."""
+    command = [sys.executable, "-m", "tests.clients.test_pipelines", tmp_path]
+    assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
+
+
+class PipelineTeam(Team):
+    """The README's three services, with ``wait_for_steady_state``, and without load."""
+
+    server = "etcd"
+    services = ("node-1", "node-2", "node-3")
+    edits = (("[raft]\n", "[raft]\nstabilisation_seconds = 2\n"),)
+
+    def create(self):
+        module = Path(__file__).with_name("nodes.tf").read_text().partition('module "guard"')[0]
+        (self.folder / "nodes.tf").write_text(module)
+        self._volume = self.names.create_volume()
+        registries = self.names.create_registries()
+        self.tofu.set(cluster="main", network=asdict(self.network), registries=registries)
+        for name in self.services:
+            self.world.client("logs").create_log_group(logGroupName=f"/ecs/main/{name}")
+        self.push("v1")
+        self.tofu.apply()
+        self.draft(bake_seconds=3)
+        installed = self.run("install", "--yes", "--libraries", "libraries")
+        assert "A deployment takes about 7 minutes" in installed, installed
+
+    def push(self, tag):
+        """Push a version, and write it into the files of each tool. A bad one exits at once."""
+        if tag.endswith("bad"):
+            pushed = images.push_command(self.world, self.server, tag, tag, ("sh", "-c", "exit 2"))
+        else:
+            pushed = images.push_stock_etcd(self.world, self.server, tag, tag)
+        self.digests[tag] = pushed.partition("@")[2]
+        image = f"{registry()}/{self.server}:{tag}"
+        wanted = {name: self.names.definition(name, image, self._volume) for name in self.services}
+        self.tofu.set(definitions=wanted)
+        for name, definition in wanted.items():
+            (self.folder / f"{name}.json").write_text(json.dumps(definition))
+
+    def deploy(self, lines, tag):
+        """Run the lines for a new version. Returns their exit code and output."""
+        self.push(tag)
+        path = os.pathsep.join(map(str, (Path(sys.executable).parent, PROGRAM.parent)))
+        variables = self.stage.variables | self.tofu.environment
+        if "tofu" not in lines:  # only its provider needs the stage as a proxy
+            del variables["HTTP_PROXY"], variables["HTTPS_PROXY"]
+        ran = subprocess.run(
+            ["sh", "-c", lines.replace("--tag v2", f"--tag {tag}")],
+            cwd=self.folder,
+            env=variables | {"PATH": f"{path}{os.pathsep}{os.environ['PATH']}"},
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        print(f"{ran.stdout}\n{tag}: exit code {ran.returncode}", flush=True)
+        return ran.returncode, " ".join(ran.stdout.split())
+
+    def deploy_good(self, lines, tag):
+        assert (self.deploy(lines, tag)[0], self.versions()) == (0, {tag})
+
+    def deploy_bad(self, lines, tag):
+        """A slow loop may reach its last service after the rollback. That one is then held."""
+        before = self.versions()
+        code, said = self.deploy(lines, tag)
+        assert (code, "Rolled back" in said) == (3, True)
+        assert self.versions() == before
+        return said
+
+    def step(self, **inputs):
+        """Run our action. Returns its exit code and its runner."""
+        runner = Runner(self.folder, self.world, every_seconds=10)
+        code = runner.start(machine_arn(self.configuration.names.deploy), **inputs).wait(SECONDS)
+        print(runner.told, flush=True)
+        return code, runner
+
+
+def opentofu(team):
+    lines = LINES["OpenTofu and Terraform"]
+    team.deploy_good(lines, "tofu-good")
+    assert "tofu ended with 1" in team.deploy_bad(lines, "tofu-bad")
+    team.deploy_good(lines, "tofu-fix")
+
+
+def aws_cli(team):
+    lines = LINES["AWS CLI"]
+    team.deploy_good(lines, "cli-good")
+    team.deploy_bad(lines, "cli-bad")
+    team.deploy_good(lines, "cli-fix")
+
+
+def ecs_deploy(team):
+    """Without the manual's options it gives up on a good version."""
+    lines = LINES["ecs-deploy"]
+    team.deploy_good(lines, "ecs-good")
+    team.deploy_bad(lines, "ecs-bad")
+    team.deploy_good(lines, "ecs-fix")
+    code, said = team.deploy(f"{WAIT}ecs deploy main node-1 --tag v2", "ecs-plain")
+    assert (code, team.versions()) == (1, {"ecs-fix", "ecs-plain"})
+    assert "ecs ended with 1, although what it had begun is deployed." in said
+
+
+def action(team):
+    """It waits for a bad version. The example workflow then deploys the fix, with more memory."""
+    assert team.step(wait="before")[0] == 0
+    assert team.deploy(LINES["AWS CLI"].removeprefix(WAIT), "step-bad")[0] == 0
+    code, runner = team.step(wait="after", outcome="success")
+    assert (code, runner.outputs["ending"]) == (3, "rolledBack")
+    assert team.step(wait="before")[0] == 0  # the loop may have caused a second execution
+
+    team.push("step-fix")
+    edited = json.loads((team.folder / "node-1.json").read_text()) | {"memory": "2048"}
+    (team.folder / "task-definition.json").write_text(json.dumps(edited))
+    code, runner = team.step(**inputs_of_a_push(team.folder, "0a1b2c3"))
+    assert (code, team.versions(), "still differ" in runner.told) == (0, {"step-fix"}, False)
+    for task in team.tasks():
+        (container,) = task.task_definition["containerDefinitions"]
+        assert {"name": "ETCD_NAME", "value": task.service} in container["environment"]
+        assert task.task_definition["memory"] == "2048"
+
+    team.push("0a1b2c3")
+    team.run("deploy", "--dry-run", "--image", "0a1b2c3")  # what a push without that file asks for
+
+
+STEPS = {step.__name__.replace("_", "-"): step for step in (opentofu, aws_cli, ecs_deploy, action)}
+
+
+def play(folder, steps):
+    for name in ("stage", "team"):
+        (folder / name).mkdir(parents=True)
+    with Stage(folder / "stage", SPEED) as stage:
+        stage.ecs.stage_variables = False
+        stage.listen(show)
+        team = PipelineTeam(stage, folder / "team")
+        team.create()
+        for step in steps:
+            stage.world.events.say("stage", step)
+            STEPS[step](team)
+        assert team.run("verify").startswith("Healthy")
+        assert stage.events("error") == []
+
+
+if __name__ == "__main__":
+    die_with_parent()
+    import_moto()
+    play(Path(sys.argv[1]), sys.argv[2:] or STEPS)

@@ -1,0 +1,75 @@
+"""``deploy`` changes a setting on every node, or warns. The simulation's setting is a label."""
+
+import json
+
+import pytest
+
+from tests.crash.rolling.judges import OLD
+from tests.engines.rolling.terminal import terminal
+
+DEBUG = {"level": "debug"}
+ONLY_THE_FIRST = "only node-1 gets the new settings, and not node-2 and node-3: app.dockerLabels"
+
+
+@pytest.fixture
+def at(tmp_path, monkeypatch):
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
+    with terminal("static,unbaked", tmp_path) as at:
+        yield at
+
+
+def revision(at, labels):
+    source = at.world.aws.source
+    container = {"image": source.revisions[OLD], "dockerLabels": labels}
+    registered = source.ecs["register_task_definition"](containerDefinitions=[container])
+    return registered["taskDefinition"]["taskDefinitionArn"]
+
+
+def labels(at):
+    tasks = sorted(at.world.service.staying, key=lambda task: task.set.group)
+    return [at.world.aws.source.labels.get(task.set.revision, {}) for task in tasks]
+
+
+@pytest.mark.slow
+def test_an_old_request_changes_one_node_and_its_warning_leads_to_all(at):
+    deploy = f"deploy --yes --task-definition {revision(at, DEBUG)}"
+    assert ONLY_THE_FIRST in at.run(0, f"{deploy} --dry-run")
+    assert ONLY_THE_FIRST in at.json(0, deploy)["revision"]["warnings"][0]
+    assert labels(at) == [DEBUG, {}, {}]
+    assert "only node-1" not in at.run(0, "rollback --yes")
+    assert "CAUTION" not in at.run(0, f"{deploy} --every-node")
+    assert labels(at) == [DEBUG] * 3
+
+
+@pytest.mark.slow
+def test_a_file_reaches_every_node_and_a_rollback_undoes_it(at, tmp_path):
+    described = at.world.aws._definition(taskDefinition=OLD)["taskDefinition"]
+    described["containerDefinitions"][0]["dockerLabels"] = DEBUG
+    del described["volumes"]
+    (file := tmp_path / "node.json").write_text(json.dumps(described))
+    said = at.run(0, f"deploy --yes --task-definition {file} --every-node")
+    assert "node-2 and node-3 get this image, and the same changes" in said
+    assert labels(at) == [DEBUG] * 3
+    at.run(0, "rollback --yes")
+    assert labels(at) == [{}] * 3
+
+
+def test_the_command_and_the_console_refuse_to_overwrite_a_nodes_own_setting(at):
+    at.run(0, f"deploy --yes --task-definition {revision(at, DEBUG)}")
+    other, tasks = revision(at, {"level": "trace"}), [*at.world.service.staying]
+    why = "app.dockerLabels.level is each node's own"
+    assert why in at.run(4, f"deploy --yes --task-definition {other} --every-node")
+    request = json.dumps({"taskDefinition": other, "everyNode": True})
+    at.world.machines.start("deploy", "console", request)
+    assert why in at.run(4, "watch console")
+    assert at.world.service.staying == tasks
+
+
+def test_the_fix_of_an_unfinished_deployment_brings_all_of_its_edit_to_every_node(at):
+    at.world.service.update("node-1", revision(at, DEBUG))
+    at.until(lambda: "PollDeployment" in at.world.first.states)
+    at.world.machines.stop(at.world.first)
+    at.wait(5)
+    fixed = DEBUG | {"fix": "yes"}
+    at.run(0, f"deploy --yes --replace --task-definition {revision(at, fixed)} --every-node")
+    assert labels(at) == [fixed] * 3

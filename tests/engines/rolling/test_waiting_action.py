@@ -1,0 +1,133 @@
+"""The GitHub action waits for another step's deployment. tests/clients has the real AWS CLI."""
+
+import io
+import json
+from itertools import pairwise
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from quorumshift.cli.action import aws_cli
+from quorumshift.cli.action.request import BadInput, asked
+from quorumshift.cli.action.wait import wait
+from quorumshift.report.github import JobLog
+from tests.crash.faults import Fault
+from tests.crash.machines import ARNS, DEPLOY
+from tests.crash.rolling.world import FIRST
+from tests.engines.rolling.terminal import terminal
+
+_PARAMETERS = {
+    "--execution-arn": "executionArn",
+    "--state-machine-arn": "stateMachineArn",
+    "--status-filter": "statusFilter",
+}
+
+
+def inputs(**given):
+    given = {"state_machine": ARNS[DEPLOY], "every_seconds": "30", **given}
+    return {"GITHUB_RUN_ID": "1"} | {f"QUORUMSHIFT_{key.upper()}": given[key] for key in given}
+
+
+class Job:
+    """Its AWS CLI asks the simulated world."""
+
+    def __init__(self, at, monkeypatch):
+        self.at = at
+        monkeypatch.setattr(aws_cli, "subprocess", SimpleNamespace(run=self._aws, DEVNULL=None))
+
+    def _aws(self, words, **_):
+        call = self.at.world.aws.operations[words[1]][words[2].replace("-", "_")]
+        options = dict(pairwise(words))
+        answer = {"StatusCode": 200}
+        if words[1] == "lambda":
+            event = Path(options["--payload"].removeprefix("fileb://")).read_bytes()
+            Path(words[3]).write_bytes(call(options["--function-name"], event)["Payload"].read())
+        else:
+            answer = call(
+                **{_PARAMETERS[key]: options[key] for key in options.keys() & _PARAMETERS}
+            )
+        return SimpleNamespace(returncode=0, stdout=json.dumps(answer, default=str))
+
+    def step(self, **given):
+        """Returns the exit code and the output ``ending``."""
+        outputs, log = self.at.folder / "outputs", io.StringIO()
+        outputs.write_text("")
+        variables = inputs(**given) | {"RUNNER_TEMP": self.at.folder, "GITHUB_OUTPUT": outputs}
+        process = self.at.world.hub.spawn(lambda: wait(asked(variables), variables, JobLog(log)))
+        self.at.until(lambda: process.over)
+        if process.error:
+            raise process.error
+        self.log = log.getvalue()
+        values = dict(line.split("=", 1) for line in outputs.read_text().splitlines())
+        return process.value, values.get("ending")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("shape", "faults", "outcome", "ends"),
+    [
+        ("double,unbaked,deaf", "", "success", (0, "deployed")),
+        ("static,unbaked", "", "failure", (1, "deployed")),
+        ("double", "bad:voter@0+8", "success", (3, "rolledBack")),
+        ("double", "bad:voter@0+8", "failure", (3, "rolledBack")),
+        ("double,hold", "bad:voter@0+8", "success", (1, "failed")),
+    ],
+)
+def test_the_last_step_ends_as_wait_does(shape, faults, outcome, ends, tmp_path, monkeypatch):
+    with terminal(shape, tmp_path, faults) as at:
+        job = Job(at, monkeypatch)
+        assert job.step(wait="before") == (0, None)
+        at.world.update_all(at.world.register(FIRST))
+        assert job.step(wait="after", outcome=outcome) == ends
+        assert ("has the outcome failure" in job.log) == (outcome == "failure")
+        assert ("::error" in job.log) == bool(ends[0])
+
+
+def test_a_version_that_ecs_rolled_back_unseen_fails_the_step(tmp_path, monkeypatch):
+    with terminal("double,deaf", tmp_path, "bad:crashes@0") as at:
+        at.world.deeds.do(Fault("breaker", 0))
+        job = Job(at, monkeypatch)
+        job.step(wait="before")
+        at.world.update_all(at.world.register(FIRST))
+        assert job.step(wait="after", outcome="success") == (3, "rolledBack")
+
+
+def test_an_earlier_deployment_ends_first_and_does_not_count(tmp_path, monkeypatch):
+    with terminal("double", tmp_path, "bad:crashes@0") as at:
+        at.somebody_deploys()
+        job = Job(at, monkeypatch)
+        assert job.step(wait="before") == (0, None)
+        assert at.world.first.status == "FAILED"
+        assert job.step(wait="after", outcome="success") == (0, "skipped")
+        assert job.step(wait="after", outcome="skipped") == (1, "skipped")
+
+
+def test_a_guard_that_only_observes_fails_the_first_step(tmp_path, monkeypatch):
+    with terminal("double,observes", tmp_path) as at, pytest.raises(BadInput, match="observes"):
+        Job(at, monkeypatch).step(wait="before")
+
+
+def test_an_older_guard_fails_the_first_step_and_then_there_is_no_verdict(tmp_path, monkeypatch):
+    monkeypatch.setattr("tasks.rolling.observe.ACTIVITY_SINCE", "unknown to it")
+    with terminal("double", tmp_path) as at:
+        job = Job(at, monkeypatch)
+        with pytest.raises(BadInput, match="upgrade it"):
+            job.step(wait="before")
+        with pytest.raises(BadInput, match="no step with wait: before"):
+            job.step(wait="after", outcome="success")
+
+
+@pytest.mark.parametrize(
+    ("given", "why"),
+    [
+        ({"wait": "true"}, "write before or after"),
+        ({"wait": "after"}, "steps.ID.outcome"),
+        ({"outcome": "success"}, "only for a step with wait: after"),
+        ({"wait": "before", "task_definition": "current"}, "leave out task-definition"),
+        ({"every_node": "yes"}, "every-node: 'yes' is not usable"),
+    ],
+)
+def test_inputs_that_cannot_be_meant_are_refused(given, why):
+    with pytest.raises(BadInput, match=why):
+        asked(inputs(**given))

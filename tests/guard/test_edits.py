@@ -1,0 +1,115 @@
+"""An edit of one node's task definition reaches the others, and leaves them their own settings."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+from quorumshift.domain.errors import DeploymentRefused
+from quorumshift.guard.aws.images import LABEL
+from quorumshift.guard.model.services import ServiceState
+from quorumshift.guard.model.state import State
+from quorumshift.guard.other_nodes import OtherNodes
+from tests.sample import DIGEST
+
+NODES = ("node-1", "node-2", "node-3")
+SIDECAR = {"name": "ready", "image": "busybox:1", "essential": False}
+
+
+def definition(node, *, memory="512", variables=(), sidecars=(), logs=(), **container):
+    variables = {"NAME": node, "PEERS": ",".join(NODES), "LEVEL": "info", **dict(variables)}
+    own = {
+        "name": f"etcd-{node}",
+        "image": "etcd:1",
+        "command": ["--name", node],
+        "environment": [{"name": key, "value": text} for key, text in variables.items() if text],
+        "logConfiguration": {"logDriver": "awslogs", "options": {"group": node, **dict(logs)}},
+    }
+    return {"family": node, "memory": memory, "containerDefinitions": [own | container, *sidecars]}
+
+
+def others(edit, *each):
+    """``each``: how the nodes are today, from the first on."""
+    today = dict(zip(NODES, each, strict=False))
+    definitions = EcsTaskDefinitions(None, "", "", str, aliases=[f"etcd-{node}" for node in NODES])
+    definitions.contents = lambda node: definition(node, **today.get(node, {}))
+    primary = {"id": "1", "status": "PRIMARY", "createdAt": datetime.now(UTC)}
+    services = [
+        ServiceState({"serviceName": node, "deployments": [primary | {"taskDefinition": node}]})
+        for node in NODES
+    ]
+    return OtherNodes(lambda _: definitions, State(), services, definition("node-1", **edit))
+
+
+def second(nodes):
+    return nodes.registrations()["node-2"].contents
+
+
+EDITS = {
+    "memory": {"memory": "2048"},
+    "LEVEL": {"variables": {"LEVEL": "debug"}},
+    "QUOTA": {"variables": {"QUOTA": "8"}},
+    "PEERS": {"variables": {"PEERS": "node-1,node-2,node-3,node-4"}},
+    "options.mode": {"logs": {"mode": "non-blocking"}},
+    "healthCheck": {"healthCheck": {"command": ["CMD", "true"]}},
+    "ready": {"sidecars": [SIDECAR]},
+}
+
+
+@pytest.mark.parametrize("place", EDITS)
+def test_a_setting_is_added_changed_and_removed_on_every_node(place):
+    edit = EDITS[place] | {"image": "etcd:2"}
+    assert second(others(edit)) == definition("node-2", **edit)
+    assert second(others({}, edit, edit, edit)) == definition("node-2")
+    assert others(edit).warnings(every_node=True) == []
+
+
+@pytest.mark.parametrize("place", EDITS)
+def test_an_edit_of_the_first_node_alone_names_the_nodes_that_lack_it(place):
+    (warning,) = others(EDITS[place], {}, EDITS[place]).warnings(every_node=False)
+    assert "and not node-3: " in warning
+    assert place in warning
+
+
+def test_an_image_and_what_ecs_fills_in_are_no_edit():
+    filled = {"cpu": 0, "essential": True, "mountPoints": []}
+    nodes = others({"image": "etcd:2"}, filled, filled | {"image": "etcd:0"})
+    assert nodes.warnings(every_node=False) == []
+    assert second(nodes) == definition("node-2", **filled, image="etcd:2")
+
+
+def test_the_pin_of_a_rollback_is_no_setting_of_its_node():
+    pinned = SIDECAR | {
+        "image": f"busybox@{DIGEST}",
+        "dockerLabels": {LABEL: f"busybox:1@{DIGEST}"},
+    }
+    plain, edit = {"sidecars": [SIDECAR]}, {"sidecars": [SIDECAR | {"image": "busybox:2"}]}
+    assert second(others(edit, plain, {"sidecars": [pinned]}, plain)) == definition(
+        "node-2", **edit
+    )
+
+
+@pytest.mark.parametrize(
+    ("edit", "today", "place"),
+    [
+        ({"variables": {"NAME": "hunter2"}}, (), "environment.NAME is"),
+        ({"variables": {"NAME": ""}}, (), "environment.NAME is"),
+        ({"variables": {"URL": "http://hunter2@node-1:80"}}, (), "environment.URL is"),
+        ({"command": ["--name", "node-1", "--hunter2"]}, (), "command is"),
+        ({"memory": "2048"}, ({}, {"memory": "4096"}), "memory is"),
+        ({"sidecars": [SIDECAR | {"cpu": 8}]}, ({"sidecars": [SIDECAR]},), "ready is"),
+    ],
+)
+def test_a_nodes_own_setting_is_never_overwritten_or_quoted(edit, today, place):
+    nodes = others(edit, *today)
+    with pytest.raises(DeploymentRefused, match=place) as refusal:
+        nodes.registrations()
+    (warning,) = nodes.warnings(every_node=False)
+    assert "--every-node" not in warning
+    assert "hunter2" not in f"{refusal.value}{warning}"
+
+
+def test_a_setting_that_the_first_node_had_before_stays_its_own_with_a_warning():
+    nodes = others(EDITS["memory"], EDITS["memory"])
+    assert second(nodes) == definition("node-2")
+    assert "still differ from node-1 in memory, because" in nodes.warnings(every_node=True)[0]
