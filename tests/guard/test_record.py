@@ -147,12 +147,14 @@ def test_if_the_tasks_cannot_be_read_the_deployments_tell_that(text, final):
     [
         ({}, "good0 > new1 | good0 > fix2", [True, True]),
         ({"bad": ("new0",)}, "good0 > new1 | good0 > fix2", [True, True]),
-        ({"bad": ("new1",)}, "good0 > new1 | good0 > fix2", [False, False]),
+        ({"bad": ("new1",)}, "good0 > new1 | good0 > fix2", [False, True]),
+        ({"bad": ("new1",), "failed_in": ("s0",)}, "good0 > new1 | good0 > new2", [False, False]),
+        ({"bad": ("new1",), "status": Status.HELD}, "good0 > new1 | good0 > fix2", [False, False]),
         ({"bad": ("copy1",)}, "good0 > copy1 | new1 > good2", [False, True]),
         ({"status": Status.ROLLING_BACK}, "good0 > new1 | new1 > good2", [False, True]),
     ],
 )
-def test_once_a_version_is_bad_only_the_good_one_gets_votes(known, text, may_retire):
+def test_once_a_version_is_bad_only_the_good_one_or_a_fix_gets_votes(known, text, may_retire):
     found = services(text)
     marked = record(good="good0 good0", **known).mark_tasks(tasks_of(found), found)
     assert [one.may_retire for one in marked] == may_retire

@@ -37,6 +37,7 @@ from tests.pages.blocks import blocks, commands
 from tests.rehearsal.quick import quick
 from tests.rehearsal.stage import SharedStage, Stage, Step, cases, unused
 from tests.rehearsal.test_account_probes import Hurried
+from tests.rehearsal.test_observing import INIT
 from tests.rehearsal.test_rehearsal import ended_as_documented
 from tests.rehearsal.test_rolling_commands import STEPS as OF_ROLLING
 from tests.report.matching import fitting, misfits
@@ -668,4 +669,4 @@ def test_every_verb_and_every_option_is_used_by_a_step():
     ]
     assert "deploy --image" in offered
     used = (line for step in (*STEPS, *OF_ROLLING) for line in step.uses)
-    assert unused(offered, (*used, WITH_OPTIONS, CLEAN)) == set()
+    assert unused(offered, (*used, WITH_OPTIONS, CLEAN, INIT)) == set()

@@ -27,6 +27,7 @@ from quorumshift_rehearsal.waiting import wait_for
 from tests.clients.test_bad_versions import show
 
 SPEED = 20
+INIT = "init --observe"
 KEY = "observe_only = true"
 READS = ("Describe", "Get", "List")
 
@@ -43,7 +44,7 @@ class Team:
     def __init__(self, stage, folder):
         self.stage, self.world, self.folder = stage, stage.world, folder
         self.ecs = stage.world.client("ecs")
-        self.run(f"init --observe --from-service {CLUSTER}/{','.join(NODES)}")
+        self.run(f"{INIT} --from-service {CLUSTER}/{','.join(NODES)}")
         self.file = folder / "quorumshift.toml"
         self.draft = self.file.read_text().replace(KEY, f"node_bake_seconds = 15\n{KEY}")
         (folder / "libraries" / "python").mkdir(parents=True)

@@ -17,6 +17,7 @@ FOLDERS = ("servers", "blue-green", "reference", "internals")
 MOVED = {
     "getting-started#slack": "monitoring#slack",
     "getting-started#systems": "try-it#other-systems",
+    "guarantees#known-defects-of-the-guard": "guarantees#known-exceptions",
     "guarantees#the-tests-do-not-show": "testing#the-tests-do-not-show",
     "guarantees#what-it-needs-of-aws": "testing#what-it-needs-of-aws",
     "guard#after-the-deployment": "deploy#after-the-deployment",

@@ -542,8 +542,11 @@ class _Decider:
         if stuck := [
             service.name for service in service_tasks if service.outdated or service.name in kept
         ]:
-            if self.now - poll.memory.progress_at >= LAG_SECONDS:
-                cause = f"ECS has not rolled back {', '.join(stuck)}"
+            seconds, why = LAG_SECONDS, "ECS has not rolled back"
+            if record.may_be_fix:
+                seconds, why = self.limits.node_seconds, "the fix has not reached"
+            if self.now - poll.memory.progress_at >= seconds:
+                cause = f"{why} {', '.join(stuck)}"
                 self.poll = replace(poll, meaning=verdict.fault(verdict.HELD, cause))
             return False
         if unsettled(observation.services):

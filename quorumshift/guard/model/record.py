@@ -140,6 +140,11 @@ class Record(KeepsUnknownKeys):
         return self.foreign and self.ungated
 
     @property
+    def may_be_fix(self) -> bool:
+        """Whether it is deploying a version that has not failed before."""
+        return self.status is Status.RUNNING and not (self.failed_in or self.restores)
+
+    @property
     def suspects(self) -> tuple[str, ...]:
         """Ids of the deployments whose tasks go first once they are outdated."""
         own = () if self.restores else (target.id for target in self._new_targets)
@@ -273,8 +278,10 @@ class Record(KeepsUnknownKeys):
         self, service_tasks: Sequence[ServiceTasks], services: Services
     ) -> tuple[ServiceTasks, ...]:
         """Add to the tasks of each service what this record knows of their versions. Once a
-        version is known as bad, only the good one gets votes."""
-        only_back = self.status is Status.ROLLING_BACK or {*self.bad} & {*primaries(services)}
+        version is known as bad, only the good one gets votes, or a fix. A fix does not wait for
+        the services that it has yet to reach: its tool may be waiting for this one."""
+        is_bad_left = {*self.bad} & {*primaries(services)}
+        only_back = self.status is Status.ROLLING_BACK or (is_bad_left and not self.may_be_fix)
         return tuple(
             replace(
                 tasks,

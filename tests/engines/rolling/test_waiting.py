@@ -104,10 +104,8 @@ def test_a_last_service_that_ecs_shows_late_is_waited_for(tmp_path, monkeypatch)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("apart", "is_held"), [(4, False), (200, True)])
-def test_a_loop_that_outlasts_the_rollback_is_red_and_its_fix_gets_in(
-    apart, is_held, tmp_path, monkeypatch
-):
+@pytest.mark.parametrize("apart", [4, 200])
+def test_a_loop_that_outlasts_the_rollback_is_red_and_its_fix_gets_in(apart, tmp_path, monkeypatch):
     def looping(version, pauses):
         def run(*_, **__):
             revision = at.world.register(version)
@@ -124,8 +122,5 @@ def test_a_loop_that_outlasts_the_rollback_is_red_and_its_fix_gets_in(
         assert "is under way or held" in at.run(3, "wait apply")
         at.wait(20)
         looping("fix", (0, apart, apart))
-        at.run(int(is_held), "wait apply")
-        if is_held:  # as docs/reference/pipelines.md says
-            at.wait(120)
-            at.run(0, "resume --yes")
+        at.run(0, "wait apply")
         assert at.revisions() == ["13"] * 3
