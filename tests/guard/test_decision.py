@@ -461,8 +461,11 @@ def test_a_rollback_that_ecs_does_not_make_is_held_after_a_minute(text):
 
 
 def test_a_bad_deployment_that_has_no_task_yet_holds_the_next_one_too():
-    found = decided("new1 | new1 | good0 > fix2", three("new1 new1", bad=("fix2",)))
-    assert found.poll.meaning.cause == "ECS has not rolled back s2"
+    def meaning(since):
+        text, known = "new1 | new1 | good0 > fix2", three("new1 new1", bad=("fix2",))
+        return decided(text, known, memory={"progress_at": since}).poll.meaning
+
+    assert (meaning(101.0), meaning(100.0).cause) == (WAIT, "the fix has not reached s2")
 
 
 STRAGGLES = "good0 | good0 | good0 > new9"
