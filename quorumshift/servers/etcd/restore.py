@@ -26,7 +26,8 @@ def steps(target: Target) -> list[ManualStep]:
     on_volumes = (
         ManualStep(
             f"As root, where the volume of {service} is mounted as in its task, and {FILE} is at "
-            "hand, run this. It moves the old data aside.",
+            "hand, run this. It moves the old data aside. Go on only if it succeeds. If etcdutl "
+            "cannot resolve the stopped node's name, give that name any address in /etc/hosts.",
             _commands(container, target.stamp),
         )
         for service, container in target.containers.items()
