@@ -16,7 +16,7 @@ from quorumshift.cli.service import tell
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.observing import HOW_TO_GUARD, NOT_GUARDED, REFUSAL
-from quorumshift.guard.decisions.tallies import advice_for, sample_of
+from quorumshift.guard.decisions.tallies import advice_for, condition_text, sample_of
 from quorumshift.guard.model.journals import Journal
 
 if TYPE_CHECKING:
@@ -45,10 +45,13 @@ class ObserverViews(GuardViews):
         return f"nothing was done: {REFUSAL}"
 
     def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
-        sample = sample_of(*as_the_guard_sees(self.service, seen, self._reader.services()))
+        observation, limits = as_the_guard_sees(self.service, seen, self._reader.services())
+        sample = sample_of(observation, limits)
         gap = gap_of_table(self._deployments)  # the other gaps are about locks
         advice = advice_for(sample) or (f"{gap.fix}. {gap.cause}" if gap else "")
         found = {"gaps": to_json((gap,) if gap else ()), "quorum": sample.quorum}
+        if advice and sample.down:  # a node without a task may have no row
+            advice += f". {condition_text(sample, observation)}"
         if advice:
             return found | {"next": advice}
         if not sample.nodes:  # `install` needs nodes that answer

@@ -95,6 +95,11 @@ def and_list(names: Sequence[str]) -> str:
     return f"{', '.join(others)} and {last}" if others else last
 
 
+def nodes_are(count: int) -> str:
+    """Return ``1 node is`` or ``2 nodes are``."""
+    return "1 node is" if count == 1 else f"{count} nodes are"
+
+
 def pass_or_fail(passed: object) -> str:
     """Return the word with which all outputs show the result of a check."""
     return "pass" if passed else "FAIL"

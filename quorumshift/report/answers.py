@@ -11,6 +11,7 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.data import from_json, table
 from quorumshift.domain.observing import NOT_GUARDED
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
+from quorumshift.domain.text import nodes_are
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.report.reading import is_declared
 
@@ -48,8 +49,8 @@ def answer_rows(found: Status) -> list[tuple[str, str]]:
     healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
     if is_declared(evidence):
         whole = found["cluster"]["decision"] == Decision.PROCEED
-        quorum = f"not known for this server: {healthy} nodes are ready"
-        tolerance = f"not known; {'one node may stop' if whole else 'NO more node is released'}"
+        quorum = f"not known for this server: {nodes_are(healthy)} ready"
+        tolerance = f"not known; {'one node may stop' if whole else 'NO more node may stop'}"
     elif said["quorum"]:
         quorum = f"yes: {healthy} of {voters} voters are healthy, and it takes {evidence['quorum']}"
         spare = {0: "NO more node", 1: "1 more node"}.get(n := said["tolerance"], f"{n} more nodes")

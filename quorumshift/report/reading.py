@@ -16,6 +16,7 @@ from quorumshift.domain.deployment.approval import Approval, Pause, approval_of
 from quorumshift.domain.deployment.marks import StopRequest, find_stop
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.rules import Phase
+from quorumshift.domain.text import nodes_are
 
 Document = Mapping[str, Any]
 
@@ -176,7 +177,7 @@ def tolerance_line(found: Document) -> str:
     purpose, and nobody should bring that one back."""
     healthy, voters = (len(texts(found, key)) for key in ("healthy", "voters"))
     if is_declared(found):
-        return f"{healthy} nodes are ready"
+        return f"{nodes_are(healthy)} ready"
     tolerance = found.get("tolerance")
     spare = f"tolerance is {tolerance}" if isinstance(tolerance, int) else "tolerance is unknown"
     return f"{healthy} of {voters} voters are healthy; {spare}"

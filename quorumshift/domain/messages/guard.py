@@ -11,6 +11,7 @@ from typing import Any
 from quorumshift.domain.cluster.naming import named
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.observing import NOT_GUARDED
+from quorumshift.domain.text import nodes_are
 
 WAITS, ROLLED_BACK, NODE_DOWN = "a-deployment-waits", "a-version-was-rolled-back", "a-node-is-down"
 QUORUM_LOST, HOTFIX = "the-quorum-is-lost", "a-hotfix-must-go-out-now"
@@ -50,7 +51,7 @@ class GuardSender:
         if not evidence:
             return self
         if evidence.get("membership") == Membership.DECLARED:
-            return replace(self, serves=health or f"{healthy} nodes are ready.")
+            return replace(self, serves=health or f"{nodes_are(healthy)} ready.")
         if evidence.get("leader") and isinstance(spare, int) and spare >= 0:
             counted = f"{healthy} of {voters} voters are healthy: tolerance is {spare}."
             return replace(self, serves=f"The cluster serves. {health or counted}")
@@ -83,10 +84,11 @@ class GuardSender:
         if "`quorumshift " not in advice:
             advice = f"{advice} {typed} shows more." if advice else f"{typed}."
         sentences = re.split(r"(?<=\.) ", named(self.serves or _NOT_KNOWN, self.names))
-        serves = " ".join(one for one in sentences if one not in happened) or sentences[0]
+        serves = " ".join(one for one in sentences if one not in happened)
         if self.only_observes:
-            serves = f"{serves} {NOT_GUARDED}"
-        return [[happened, serves, f"Next: {advice}"], *([one] for one in others)]
+            serves = f"{serves} {NOT_GUARDED}".lstrip()
+        lines = [line for line in (happened, serves, f"Next: {advice}") if line]
+        return [lines, *([one] for one in others)]
 
 
 Sender = str | GuardSender

@@ -19,6 +19,7 @@ from quorumshift.domain.messages.failure import LOOK_OUTSIDE
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
 from quorumshift.domain.recovery.lone_restart import PAGE
 from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.absences import crashing, lacking_tasks
 from quorumshift.guard.decisions.outage import (
     Outage,
     do,
@@ -50,7 +51,7 @@ def next_step(observation: Observation, limits: Limits) -> str:
     if on_hold(observation):
         return ""
     if observation.unlock:
-        return "when you are done, run `quorumshift resume`"
+        return _advice_while_unlocked(observation, limits)
     record = _open_or_held_record(observation)
     watch = observation.state.watch if observation.state.has_failed_late and not record else None
     if watch and not watch.no_way_back:
@@ -72,8 +73,32 @@ def next_step(observation: Observation, limits: Limits) -> str:
     return (
         _after_failure(f"{first}deploy a fix in your usual way", watch)
         if watch
-        else _advice_if_never_spare(observation, limits)
+        else _advice_if_never_spare(observation, limits) or _advice_if_absent(observation)
     )
+
+
+def _advice_while_unlocked(observation: Observation, limits: Limits) -> str:
+    """Return how the unlock ends, after the part of an outage that it does not cover."""
+    advice = "when you are done, run `quorumshift resume`"
+    current_outage = outage_of(observation, limits)
+    locked = {
+        _node_name(node, observation)
+        for node in observation.facts.observation.nodes
+        if is_ours(node, observation.at) and not node.report
+    }
+    if current_outage and locked:
+        return f"read the logs of {and_list(sorted(locked))}, which you have not unlocked; {advice}"
+    return advice
+
+
+def _advice_if_absent(observation: Observation) -> str:
+    """Return the advice for nodes that ECS does not keep running."""
+    if names := crashing(observation):
+        return f"stop no task, and read the logs of {and_list(names)}, whose tasks keep failing"
+    if names := lacking_tasks(observation):
+        lack = "lacks" if len(names) == 1 else "lack"
+        return f"stop no task, and read in ECS's events why {and_list(names)} {lack} a task"
+    return ""
 
 
 def _after_failure(advice: str, watch: Watch) -> str:

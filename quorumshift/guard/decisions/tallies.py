@@ -211,6 +211,16 @@ def is_failing(tally: Tally) -> bool:
     return stands_still and any(name in tally.failed for name in tally.last.out)
 
 
+def has_lost_quorum(tally: Tally, observation: Observation) -> bool | None:
+    """Whether the deployment has lost the quorum; ``None``: probably, but no node says so."""
+    worst = tally.worst
+    if observation.facts.observation.declared:
+        is_likely = len(worst.out) > max(1, worst.nodes - quorum(worst.nodes))
+    else:
+        is_likely = tally.last.condition is Condition.OUTAGE
+    return tally.was_lost or (None if is_likely else False)
+
+
 def is_over(tally: Tally, limits: Limits) -> bool:
     """Whether the deployment has settled, or has not moved for as long as a node may take."""
     quiet = tally.last.at - max(tally.busy_at, tally.moved_at)

@@ -59,6 +59,7 @@ NODES_FAIL = "nodes are unreachable or not ready"
 WAITS_FOR_NODES = "waits for nodes that are unreachable or not ready"
 OBSERVED = "observed a deployment"
 OBSERVED_OUTAGE = f"{OBSERVED} that lost the quorum"
+OBSERVED_RISK = f"{OBSERVED} that may have lost the quorum"
 STILL_HELD = "still held"
 _OF_BOOTSTRAP = ("all members are lost", "the bootstrap nodes are lost", "the bootstrap is overdue")
 
@@ -122,7 +123,7 @@ KINDS = (
     Kind("failed", Severity.WARNING, ("failed",)),
     Kind("deployed-in-part", Severity.WARNING, ("deployed in part",)),
     Kind("cleaned-up", Severity.WARNING, ("cleaned up",)),
-    Kind("observed-outage", Severity.WARNING, (OBSERVED_OUTAGE,)),
+    Kind("observed-outage", Severity.WARNING, (OBSERVED_OUTAGE, OBSERVED_RISK)),
     Kind("observed", Severity.INFO, (OBSERVED,)),
     Kind("started", Severity.INFO, ("started",)),
     Kind("delayed", Severity.INFO, ("paused", "takes long")),

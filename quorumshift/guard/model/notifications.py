@@ -111,7 +111,8 @@ class DeploymentSeen(Notify):
     """What a guard that only observes has seen of a deployment."""
 
     text: str
-    lost_quorum: bool
+    lost_quorum: bool | None
+    """``None``: it may have."""
     advice: str = ""
 
 

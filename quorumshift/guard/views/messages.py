@@ -35,6 +35,7 @@ from quorumshift.guard.model.alerts import (
     NODES_FAIL,
     OBSERVED,
     OBSERVED_OUTAGE,
+    OBSERVED_RISK,
     STILL_HELD,
     WAITS_FOR_NODES,
 )
@@ -259,7 +260,7 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
             return notice.failed_late(sender, watch.deployment, text, final=watch.irreversible)
         case DeploymentSeen(text, lost_quorum, advice):
             text = f"{text} Next: {advice or f'to guard the cluster, {HOW_TO_GUARD}'}."
-            title = OBSERVED_OUTAGE if lost_quorum else OBSERVED
+            title = {True: OBSERVED_OUTAGE, None: OBSERVED_RISK, False: OBSERVED}[lost_quorum]
             return compose(sender, title, DeployState(), text, (STATUS,))
         case SnapshotMissing(cause):
             return messages.snapshot_missing(cause)

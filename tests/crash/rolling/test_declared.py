@@ -78,7 +78,7 @@ def test_no_node_is_released_while_another_does_not_answer(cluster):
     at.somebody_deploys()
     at.wait(600)
     assert voters(at) == first == [one for one in first if one.locked(at.world.hub.now)]
-    assert "1 nodes are ready" in at.run(0, "status")
+    assert "1 node is ready" in at.run(0, "status")
 
 
 def _silent(state, address):

@@ -184,7 +184,8 @@ def report_deployment(known: Knowledge) -> Plan | None:
     if not (seen and seen.tally and tallies.is_over(seen.tally, known.limits)):
         return None
     text = tallies.report_of(seen.tally, known.observation, known.limits)
-    message = DeploymentSeen(text, seen.tally.was_lost, tallies.advice_for(seen.tally.last))
+    lost_quorum = tallies.has_lost_quorum(seen.tally, known.observation)
+    message = DeploymentSeen(text, lost_quorum, tallies.advice_for(seen.tally.last))
     return _storing(known, replace(seen, tally=None, report=text), message)
 
 

@@ -15,7 +15,9 @@ from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, Gap, first_expiry
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import reminders
+from quorumshift.guard.decisions.absences import crashing
 from quorumshift.guard.decisions.advice import next_step, outage_of, what_to_do
 from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
 from quorumshift.guard.decisions.outage import lacks_quorum
@@ -164,18 +166,19 @@ def _gap_messages(known: Knowledge, gaps: Mapping[str, Gap]) -> list[Action]:
 
 def report_health(known: Knowledge) -> Plan | None:
     """Report each change of the tolerance. Outside a hold a node may just be restarting, so two
-    runs must see the same."""
+    runs must see the same. One that keeps crashing does not count while it is up."""
     observation = known.observation
     cluster = observation.facts.observation
     if not observation.facts.known or cluster.unsupported or outage_of(observation, known.limits):
         return None  # another message says that
     last = known.reported_health or Reported()
     healthy = tuple(sorted(str(node.task) for node in observation.facts.health.healthy))
-    is_well = len(healthy) >= max(len(cluster.voters), cluster.desired_voters) and not alarms(
-        cluster
-    )
-    count = None if is_well else len(healthy)
-    is_lasting = is_well or healthy == last.healthy or observation.held
+    wanted = max(len(cluster.voters), cluster.desired_voters)
+    failing = crashing(observation)
+    steady = min(len(healthy), wanted - len(failing))
+    is_well = steady >= wanted and not alarms(cluster)
+    count = None if is_well else steady
+    is_lasting = is_well or healthy == last.healthy or observation.held or failing
     needs_reminder = not is_well and observation.at - last.told_at >= reminders.interval(last.times)
     if not (is_lasting and (count != last.told or needs_reminder)):
         changed = (
@@ -185,8 +188,10 @@ def report_health(known: Knowledge) -> Plan | None:
         )
         return Plan(known, changed)
     text = " ".join((observation.health, *alarms(cluster)))
+    if failing:
+        text = f"The tasks of {and_list(failing)} keep failing. Just now {text}"
     reported = Reported(healthy, count, observation.at, last.times + 1 if count == last.told else 1)
-    can_wait = (observation.tolerance or 0) > 0 and not alarms(cluster)
+    can_wait = (observation.tolerance or 0) > len(healthy) - steady and not alarms(cluster)
     message = HealthChanged(text, what_to_do(observation, known.limits), is_well, can_wait=can_wait)
     return Plan(known, [message, Append(Journal.HEALTH, reported)])
 

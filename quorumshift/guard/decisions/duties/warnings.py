@@ -8,6 +8,7 @@ from quorumshift.domain.deployment.approval import Pause
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
+from quorumshift.domain.text import nodes_are
 from quorumshift.guard.decisions.advice import (
     WITHOUT_SNAPSHOT,
     is_start_overdue,
@@ -103,8 +104,8 @@ def warn_of_tool_timeout(known: Knowledge) -> Plan | None:
         if expected >= minutes * 60 > taken and tool not in poll.memory.notified:
             text = (
                 f"If {tool} started it, {tool} may stop waiting in {minutes - taken / 60:.0f} "
-                f"minutes, and {poll.memory.left} nodes are left. The cluster is guarded all the "
-                "same, also in a rollback."
+                f"minutes, and {nodes_are(poll.memory.left)} left. The cluster is guarded all "
+                "the same, also in a rollback."
             )
             return replace(_notify_once(known, tool, "takes long", text), then=Then.SAME_DUTY)
     return None
