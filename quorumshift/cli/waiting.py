@@ -12,8 +12,10 @@ from typing import Protocol
 
 from quorumshift.cli.errors import ExitCode, code_of
 from quorumshift.domain.data import table
+from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.report.reading import Document
 
 PAUSE_SECONDS = 3.0
@@ -100,6 +102,9 @@ def _verdict(guard: Guard, before: Baseline, deadline: float, *, tool_failed: bo
             if failure := _failure(record):
                 return failure
             if record["ending"] == ExecutionResult.DEPLOYED:
+                if good and _is_rollback(record):
+                    why = f"{record['execution']} has rolled back what {good['execution']} deployed"
+                    return Outcome(ExitCode.ROLLED_BACK, record, (why,))
                 good = record
             unfollowed_since = time.monotonic()
             continue
@@ -123,7 +128,16 @@ def _failure(record: Document) -> Outcome | None:
         return Outcome(ExitCode.ROLLED_BACK, record)
     if ending in (ExecutionResult.DEPLOYED, ExecutionResult.SKIPPED):
         return None
+    gave_way = ending is ExecutionResult.REFUSED or table(record, "nodeByNode").get("superseded")
+    if gave_way and record["execution"].startswith(f"{DUE}-"):
+        return None  # the guard's own replacement says nothing about the tool's version
     return Outcome(code_of(ending), record)
+
+
+def _is_rollback(record: Document) -> bool:
+    """Whether this execution was asked to go back to an earlier version."""
+    request = table(record, "request")
+    return bool(request.get("asServed")) or request.get("taskDefinition") == PREVIOUS
 
 
 def _at_rest(good: Document | None, given_up: str) -> Outcome:

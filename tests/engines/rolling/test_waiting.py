@@ -124,3 +124,41 @@ def test_a_loop_that_outlasts_the_rollback_is_red_and_its_fix_gets_in(apart, tmp
         looping("fix", (0, apart, apart))
         at.run(0, "wait apply")
         assert at.revisions() == ["13"] * 3
+
+
+@pytest.mark.slow
+def test_a_version_that_an_operator_rolls_back_before_the_tool_ends_is_red(tmp_path, monkeypatch):
+    def rolling_back(*_, **__):
+        return SimpleNamespace(returncode=at.typed("rollback --yes")[0])
+
+    def undone(*_, **__):
+        at.world.update_all(at.world.register(FIRST))
+        at.world.hub.sleep(200)
+        return rolling_back()
+
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
+    with terminal("static,unbaked", tmp_path) as at:
+        monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=undone))
+        assert "has rolled back what follow-" in at.run(3, "wait apply")
+        assert at.revisions() == ["11"] * 3
+        # A rollback that is the tool's whole job is a success.
+        monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=rolling_back))
+        at.run(0, "wait apply")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("faults", "code", "runs"), [("", 0, "12"), ("bad:crashes@0", 3, "11")])
+def test_a_retirement_that_the_tool_supersedes_does_not_decide(
+    faults, code, runs, tmp_path, monkeypatch
+):
+    def after_a_notice(*_, **__):
+        at.world.deeds.do(Fault("notice", 0))
+        at.world.hub.sleep(30)
+        at.world.update_all(at.world.register(FIRST))
+        return SimpleNamespace(returncode=0)
+
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
+    monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=after_a_notice))
+    with terminal("static,unbaked", tmp_path, faults) as at:
+        assert at.json(code, "wait apply")["execution"].startswith("follow-")
+        assert set(at.revisions()) == {runs}
