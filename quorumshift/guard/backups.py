@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.recovery.retention import DAILY, expired, stamp
-from quorumshift.guard.decisions.backups import is_due, next_backup
+from quorumshift.guard.decisions.backups import POSTPONED, is_due, next_backup
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Append, DeleteSnapshot, SaveSnapshot
 from quorumshift.guard.model.journals import Backup, Identity, Journal
@@ -17,8 +17,11 @@ def save_if_due(executor: Executor, seconds: float) -> None:
     store, ports = executor.store, executor.ports
     now = executor.clock.now()
     last = store.named(Journal.BACKUP).read() or Backup()
+    if not is_due(last, now):
+        return
     # A deployment has saved its own, and may have changed settings that a restore brings back.
-    if not is_due(last, now) or store.load().has_open_deployment:
+    if store.load().has_open_deployment:
+        executor.execute(Append(Journal.BACKUP, replace(last, error=last.error or POSTPONED)))
         return
     guarded = store.identity.read() or Identity()
     facts = derive_facts(ports.observer.observe(None), ports.dialect, executor.settings.policy)

@@ -70,8 +70,13 @@ def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple
         if older:
             text += f" Before it there is {_offer(best_of(older, daily=True))}"
         sentences.append(text)
-    if chosen != snapshots[0]:
-        sentences.append(f"Newer, but of use only if the loss came later: {_offer(snapshots[0])}")
+    newer = snapshots[: snapshots.index(chosen)]
+    sentences += (
+        f"Newer, but of use only if the loss came later: {_offer(snapshot)}"
+        for snapshot in newer[:_MOST_NAMED]
+    )
+    if rest := newer[_MOST_NAMED:]:
+        sentences.append(f"The bucket has {len(rest)} more such, back to {_offer(rest[-1])}")
     return tuple(sentences)
 
 

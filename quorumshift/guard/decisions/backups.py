@@ -10,6 +10,7 @@ from quorumshift.guard.decisions.identity import identity_by_leader, why_another
 from quorumshift.guard.model.journals import Backup, Identity
 
 OVERDUE = "It is overdue; check the function save-snapshot, its log and its schedule"
+POSTPONED = "It has waited for a deployment, and is saved within an hour of that one's end"
 DUE_SECONDS = DAY_SECONDS - 1800
 """The schedule fires hourly, and not to the second."""
 
@@ -41,6 +42,6 @@ def next_backup(last: Backup, facts: Facts, guarded: Identity) -> Backup:
 def why_missing(last: Backup, now: float) -> str:
     """Say why the daily snapshot has failed; empty: it has not. A function that dies, or never
     runs, stores no error."""
-    if last.error or now - last.at < DAY_SECONDS + 3600:
-        return last.error
-    return OVERDUE
+    if now - last.at >= DAY_SECONDS + 3600:
+        return last.error or OVERDUE
+    return "" if last.error == POSTPONED else last.error

@@ -142,3 +142,33 @@ def test_status_works_under_a_policy_that_cannot_list_the_bucket(tmp_path):
     with saving(tmp_path) as (at, _):
         at.world.aws.operations["s3"]["list_objects_v2"] = deny
         assert "the caller needs s3:ListBucket" in at.run(0, "status")
+
+
+def test_after_a_rollback_recover_offers_the_snapshot_from_before_the_bad_version(tmp_path):
+    with saving(tmp_path, "static,unbaked") as (at, data):
+        at.wait(60)
+        at.somebody_deploys()
+        at.until_ended()
+        at.run(0, "rollback --yes")
+        _, before, _ = data.files
+        choice = f"--snapshot s3://snapshots/{before}"
+        assert choice in at.run(0, "recover")
+        assert f"aws s3 cp s3://snapshots/{before}" in at.run(0, f"recover {choice}")
+
+
+def test_a_snapshot_that_waits_for_a_paused_deployment_says_so(tmp_path, monkeypatch):
+    for name in ("backups.DUE_SECONDS", "backups.DAY_SECONDS", "duties.backups.DAY_SECONDS"):
+        monkeypatch.setattr(f"quorumshift.guard.decisions.{name}", 400)
+    with saving(tmp_path, "static,unbaked") as (at, data):
+        at.wait(60)
+        at.somebody_deploys()
+        at.wait(5)
+        at.run(0, "pause")
+        at.wait(6100)
+        assert "waited for a deployment" in at.message(FAILED)
+        at.run(0, "resume --yes")
+        at.until_ended()
+        assert "waited for a deployment" in at.run(0, "status")
+        at.until(lambda: sum(name.startswith("daily/") for name in data.files) == 2)
+        at.wait(10)
+        assert "FAILED" not in at.run(0, "status")
