@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.deployment.serving import Deployed
@@ -20,7 +20,7 @@ from quorumshift.guard.aws.fleet import Fleet
 from quorumshift.guard.decisions import rollbacks
 from quorumshift.guard.decisions.life import advance
 from quorumshift.guard.executor import Executor
-from quorumshift.guard.fitness import judge, limits_of, safer_percentages
+from quorumshift.guard.fitness import READY, judge, limits_of, safer_percentages
 from quorumshift.guard.model.actions import Machine
 from quorumshift.guard.model.cache import Applied, Cache
 from quorumshift.guard.model.events import Event, Outcome, Requested, Situation, Stopped, Updated
@@ -203,8 +203,17 @@ class RollingDeployments:
                 f"({finding.name}: {finding.seen}): {finding.fix}"
                 for finding in judge(self.settings, service.described, definition, serving)
                 if finding.refuses
+                and not (finding.name == READY and self._was_good(service.name, definition))
             )
         return reasons
+
+    def _was_good(self, service: str, definition: Mapping[str, Any] | None) -> bool:
+        """Whether a service had these containers in an earlier good version."""
+        return definition is not None and any(
+            self.fleet.has_containers_of(version.revision, definition)
+            for earlier in self.state().earlier
+            if (version := earlier.versions.get(service))
+        )
 
     # Change
 

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 
 Json = Mapping[str, Any]
 CONTROLLER, NETWORK_MODE = "controller", "network mode"
+READY = "ready"
+"""The finding on a declared server's container. Adding that must not close the way back."""
 _FEWEST_NODES = 3
 _SECOND_SERVICE = "create a second service beside it, and move to that (docs/adopting.md)"
 _SHARED_STORAGE = {

@@ -49,6 +49,7 @@ _END_ONE = (
 _STARTING = ("PROVISIONING", "PENDING")
 Listings = Mapping[str, TaskListing]
 """By service."""
+_NO_SUCH_REVISION = ("ClientException", "InvalidParameterException")
 
 
 def is_full(error: Exception | None) -> bool:
@@ -199,11 +200,22 @@ class Fleet:
                 version = images.planned(revision, definition, self._containers)
                 self._settings[revision] = images.named_settings(definition)
             except ClientError as error:
-                if code(error) not in ("ClientException", "InvalidParameterException"):
+                if code(error) not in _NO_SUCH_REVISION:
                     raise
                 version = Version(revision)
             self._planned[revision] = version
         return self._planned[revision]
+
+    def has_containers_of(self, revision: str, other: Mapping[str, Any]) -> bool:
+        """Whether a revision (ARN) still exists, and has the containers of another definition."""
+        try:
+            own = images.without_pins(self.definition(revision))
+        except ClientError as error:
+            if code(error) not in _NO_SUCH_REVISION:
+                raise
+            return False
+        key = "containerDefinitions"
+        return bool(own[key] == images.without_pins(other)[key])
 
     def listings(
         self, names: Sequence[str], known: Mapping[str, Sequence[str]] | None = None

@@ -273,7 +273,7 @@ class DeclaredNodes:
 
 def _lacks(name: str, task: Task) -> bool:
     """Whether a task is from before this container was added. ECS's health then stands in for
-    ``ready``, so that the task can be replaced. No such revision is deployed (``judge_task``)."""
+    ``ready``, so that the task can be replaced. A new such revision is refused (``judge_task``)."""
     return bool(name and task.containers) and name not in task.containers
 
 

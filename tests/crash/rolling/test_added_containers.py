@@ -5,6 +5,7 @@ import pytest
 from quorumshift.servers.declared.config import Declaration
 from tests.crash.faults import read
 from tests.crash.rolling import world
+from tests.engines.rolling import terminal
 
 FIELDS = {"ready": "ready", "spare": "spare", "leader": "leads"}
 """Container → what it asks the server."""
@@ -78,3 +79,20 @@ def test_the_leader_goes_last():
     leader = played.cluster.nodes[played.cluster.leader].address
     assert played.run().wrong == ()
     assert [address for _, address, _ in played.service.ended].index(leader) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("by", ["rollback", "the team's tool"])
+def test_the_deployment_that_added_them_can_be_undone(by, tmp_path, monkeypatch):
+    played = Adding("", "static,unbaked", old=False, new=True)
+    monkeypatch.setattr(terminal, "RollingWorld", lambda **_: played)
+    with terminal.terminal("static", tmp_path) as at:
+        at.somebody_deploys()
+        at.until_ended()
+        if by == "rollback":
+            at.run(0, "rollback --yes")
+        else:
+            played.update_all(played.revert())
+            at.wait(30)
+            at.until_ended()
+        assert at.revisions() == ["11"] * 3
