@@ -18,7 +18,7 @@ from tests.crash.recording import Invocation
 from tests.crash.rolling.world import FIRST, RollingWorld
 from tests.infra.template import merged
 from tests.sample import FUNCTIONS_OF
-from tests.synthesized import ROLLING, synthesized
+from tests.synthesized import OBSERVES, ROLLING, synthesized
 
 MOST_AT_REST = 2.0
 DAY, DAYS = 86_400.0, 30
@@ -94,7 +94,7 @@ def _dollars(counts: Counts) -> float:
 
 def measure(command: str, *, observes: bool = False) -> Section:
     """Three nodes, each a service of its own. ``observes``: the guard only does that."""
-    keys = {"deployment.observe_only": True} if observes else {}
+    keys = OBSERVES if observes else {}
     kinds = Counter(one["Type"] for one in merged(synthesized(ROLLING, keys))["Resources"].values())
     deployment, day = _Counted(engine="rolling:static,outside" + ",observes" * observes).count()
     pings = kinds["AWS::Lambda::Function"] * DAYS * 2 / 7

@@ -169,6 +169,7 @@ IN_A_COMPANY = {
 }
 _DECLARED = {"raft.dialect": "declared", "raft.http": {}, "raft.without": []}
 READY_BY_HTTP = {**_DECLARED, "raft.declared.ready": "/ready"}
+OBSERVES = {"cluster.membership": "managed", "deployment.observe_only": True}
 TEAM_TOPIC = {
     **GUARDS_NINE,
     "notifications.topic": "platform-alerts",
@@ -225,6 +226,7 @@ def _described() -> list[Described]:
         *((ROLLING, changed) for changed in (READY_BY_HTTP, READY_BY_ECS)),
         *((ROLLING, changed) for changed in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
         (ROLLING, TEAM_TOPIC),
+        (ROLLING, OBSERVES),
         (SMALLEST, CREATED_ROLLING),
     ]
 

@@ -74,10 +74,10 @@ def _next(found: Status, quorum: bool | None) -> str:
     execution, deployment = table(found, "execution"), table(found, "deployment")
     if found["cluster"] is None:
         return "run `quorumshift doctor`"
-    if quorum is False:
-        return "stop no task, and run `quorumshift recover`; it asks before it acts"
     if found.get("hold") and not execution:
         return str(found["hold"]["ways"])
+    if quorum is False:
+        return "stop no task, and run `quorumshift recover`; it asks before it acts"
     if deployment.get("waits"):
         return "run `quorumshift approve` or `quorumshift reject`"
     if execution:

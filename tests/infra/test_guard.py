@@ -15,6 +15,7 @@ from tests.synthesized import (
     CREATED_ROLLING,
     GUARDS_NINE,
     GUARDS_ONE,
+    OBSERVES,
     ROLLING,
     SMALLEST,
     TEAM_TOPIC,
@@ -193,7 +194,7 @@ def test_with_static_membership_few_functions_change_something(action, holders):
 
 @pytest.mark.slow
 def test_no_role_of_an_observer_may_change_ecs_even_if_a_guard_would_manage_the_members():
-    template = guard({"cluster.membership": "managed", "deployment.observe_only": True})
+    template = guard(OBSERVES)
     actions = {action for name in functions(template) for action in granted(template, name)}
     assert {action for action in actions if action.startswith(("ecs:", "iam:", "application"))} == {
         *("ecs:DescribeContainerInstances", "ecs:DescribeServices", "ecs:DescribeTaskDefinition"),

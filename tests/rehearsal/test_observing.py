@@ -147,9 +147,13 @@ def play(team):
     assert (counted.lost, counted.unreadable, outage) == (0, 0, 0)
     assert team.calls_that_change_ecs()
 
+    assert team.stage.events("error") == []
+
     team.switch(observes=True)
     assert "Removed" in team.run("uninstall --yes")
-    assert team.stage.events("error") == []
+    # Lambda lets a running invocation of the guard finish. Its role keeps it from locking again.
+    denied = "is not authorized to perform: ecs:"
+    assert [event for event in team.stage.events("error") if denied not in event.text] == []
 
 
 if __name__ == "__main__":
