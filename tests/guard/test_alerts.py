@@ -18,6 +18,7 @@ from tests.guard.knowledge import (
     NO_QUORUM,
     ONE_NEW,
     OUTAGE,
+    UNLOCK,
     changed,
     observed,
     reconciling,
@@ -28,6 +29,9 @@ from tests.guard.observations import DOWN, says
 
 ONE_DOWN = observed(n1=DOWN)
 BLIND = observed(**NO_QUORUM | {"n0": DOWN})
+STOPPED = replace(
+    BLIND, facts=replace(BLIND.facts, observation=replace(BLIND.facts.observation, nodes=()))
+)
 FIVE = " | ".join(["good0"] * 5)
 
 
@@ -90,6 +94,8 @@ def _due(*nodes):
             False,
         ),
         "a gap is not confirmed": ("not-guarded", replace(HEALTHY, outsiders=("far",)), {}, False),
+        "no node is left to show a gap": ("not-guarded", STOPPED, {}, False),
+        "a node is unlocked": ("not-guarded", with_state(HEALTHY, unlock=UNLOCK), {}, False),
         "the hold lasts": ("held", observed(ONE_NEW, HELD), {}, False),
         "the hold has ended": ("held", HEALTHY, {}, True),
         "a node is due": ("nodes-due", HEALTHY, _due("n1"), False),

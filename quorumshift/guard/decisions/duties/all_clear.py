@@ -33,16 +33,17 @@ def _no_voter_fails(known: Knowledge) -> bool:
     return is_whole and _serves(known) and not known.observation.state.has_failed_late
 
 
-def _has_no_gap(known: Knowledge) -> bool:
-    """Whether no gap is left, not even one that only the last observation shows."""
+def _is_guarded(known: Knowledge) -> bool:
+    """Whether no gap is left, not even one that only the last observation shows. Stopped nodes
+    show none, so the cluster must also serve, with no node unlocked."""
     gaps = (*known.notes.gaps, *gaps_of(known.observation, known.limits))
-    return all(map(is_hold, gaps))
+    return all(map(is_hold, gaps)) and _serves(known) and not known.observation.unlock
 
 
 _IS_OVER: dict[Kind, Callable[[Knowledge], bool]] = {
     alerts.OUTAGE: _serves,
     alerts.FAILED_LATE: _no_voter_fails,
-    alerts.NOT_GUARDED: _has_no_gap,
+    alerts.NOT_GUARDED: _is_guarded,
     alerts.HELD: lambda known: not on_hold(known.observation),
     alerts.NO_SNAPSHOT: lambda known: not is_missing(known),
     alerts.NODES_DUE: lambda known: _serves(known) and not known.maintenance[0].nodes,
