@@ -87,13 +87,14 @@ with_apt() { # PACKAGE
     DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "$1" >/dev/null
 }
 
-[ $# -gt 0 ] || set -- zookeeper nats consul nomad vault rabbitmq opensearch patroni valkey mongodb
+[ $# -gt 0 ] || set -- etcdutl zookeeper nats consul nomad vault rabbitmq opensearch patroni valkey mongodb
 for wanted in "$@"; do
     case $wanted in
     zookeeper)
         [ -e /usr/share/zookeeper/bin/zkServer.sh ] || with_apt zookeeper
         unpack libzookeeper-java trixie 'usr/share/java/zookeeper*.jar' "$folder/zookeeper-trixie"
         ;;
+    etcdutl) unpack etcd-server trixie usr/bin/etcdutl "$folder/etcdutl-trixie" ;;
     nats) from_debian nats-server bookworm trixie sid ;;
     consul) from_conda consul 1.7.3 ;;
     nomad) from_conda nomad 1.7.7 1.9.7 1.11.3 ;;

@@ -15,7 +15,7 @@ PARTS = {
     "packages": ("chromium",),
     "etcd": (),
     "blue-green": ("chromium",),
-    "rolling": (),
+    "rolling": ("etcdutl",),
     "snaketron": (),
     "opentofu": ("opentofu", "zookeeper", "ecs-deploy"),
     "zookeeper": ("zookeeper",),

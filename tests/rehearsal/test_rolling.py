@@ -76,6 +76,17 @@ def test_a_retirement_takes_a_bad_secret_to_one_node_and_the_mended_one_to_all(s
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_the_printed_steps_bring_back_the_daily_snapshot_after_all_volumes_are_lost():
+    command = [sys.executable, "-m", "tests.rehearsal.lost_volumes"]
+    ran = subprocess.run(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
+    print(ran.stderr)
+    assert ran.returncode == 0, ran.stderr[-6000:]
+    assert ran.stderr.index("the guard works again") > ran.stderr.rindex("there is a quorum again")
+    assert " ERROR " not in ran.stderr, ran.stderr[-6000:]
+
+
+@pytest.mark.slow
 def test_updating_all_services_at_once_costs_the_quorum_only_without_the_guard():
     code, both = rehearse(f"{PER_NODE} {OUTSIDE} --baseline")
     assert (code, [one["outcome"] for one in both.values()]) == (0, ["Deployed", "Deployed"])

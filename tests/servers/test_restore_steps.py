@@ -43,6 +43,21 @@ def test_etcds_options_come_from_flags_and_variables_and_the_shell_asks_for_the_
         assert f"${{ETCD_INITIAL_{variable}:?" in commands
 
 
+def test_etcds_own_urls_are_spelled_as_in_the_initial_cluster():
+    flags = "--name a --initial-cluster a=http://a:1,ab=http://ab:1,a=http://a:2"
+    container = {"command": [flags, "--initial-advertise-peer-urls=http://$IP:1,http://$IP:2"]}
+    assert "peer-urls http://a:1,http://a:2 &&" in script("etcd", node=container)
+
+
+@pytest.mark.parametrize(
+    ("version", "code"), [("3.5.0", 1), ("3.5.5", 1), ("3.5.6", 0), ("3.5.21", 0), ("3.6.0", 0)]
+)
+def test_an_etcdutl_that_resolves_names_fails_the_first_step(version, code):
+    tool = f"etcdutl() {{ echo etcdutl version: {version}; echo API version: {version[:3]}; }}"
+    check = script("etcd", node={}).splitlines()[0]
+    assert subprocess.run(["sh", "-c", f"{tool}\n{check}"], check=False).returncode == code
+
+
 @pytest.mark.parametrize(
     ("tool", "left"),
     [
@@ -60,6 +75,7 @@ def test_etcds_old_data_are_moved_only_after_a_restore_and_never_deleted(tmp_pat
         (tmp_path / folder / "old").touch()
     flags = f"--data-dir {tmp_path}/data --wal-dir {tmp_path}/wal --name a --initial-cluster b"
     commands = script("etcd", node={"command": [flags, "--initial-advertise-peer-urls=c"]})
-    subprocess.run(["sh", "-c", f"etcdutl() {{ {tool}; }}\n{commands}"], check=False)
+    etcdutl = f"etcdutl() {{ [ $1 = snapshot ] || return; {tool}; }}"
+    subprocess.run(["sh", "-c", f"{etcdutl}\n{commands}"], check=False)
     files = (path for path in tmp_path.rglob("*") if path.is_file())
     assert {str(path.relative_to(tmp_path)) for path in files} == left

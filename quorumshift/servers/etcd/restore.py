@@ -10,9 +10,18 @@ from typing import Any
 from quorumshift.domain.recovery.lone_restart import ManualStep
 from quorumshift.servers.restore import FILE, Target
 
-_IDENTITY = ("name", "initial-cluster", "initial-advertise-peer-urls")
+_NAME, _CLUSTER, _URLS = "name", "initial-cluster", "initial-advertise-peer-urls"
+_IDENTITY = (_NAME, _CLUSTER, _URLS)
 _TOKEN, _DATA, _WAL = "initial-cluster-token", "data-dir", "wal-dir"
 _CLIENTS = ManualStep("Restart the clients that watch or cache keys: the revision has gone back.")
+# The restore compares a member's advertised URLs with its entries in --initial-cluster. Since 3.5.6
+# it resolves them only if their texts differ (`urlsEqual` in etcd's `pkg/netutil/netutil.go`).
+_CHECK_TOOL = ManualStep(
+    "Get an etcdutl of your etcd's minor version, and at least 3.5.6, also for an older etcd: "
+    "https://github.com/etcd-io/etcd/releases. Earlier ones fail, because a stopped node's name "
+    "does not resolve. Go on only if this prints a version where you will restore.",
+    (r"etcdutl version | grep '^etcdutl' | grep -v ' 3\.5\.[0-5]$'",),
+)
 
 
 def steps(target: Target) -> list[ManualStep]:
@@ -26,19 +35,20 @@ def steps(target: Target) -> list[ManualStep]:
     on_volumes = (
         ManualStep(
             f"As root, where the volume of {service} is mounted as in its task, and {FILE} is at "
-            "hand, run this. It moves the old data aside. Go on only if it succeeds. If etcdutl "
-            "cannot resolve the stopped node's name, give that name any address in /etc/hosts.",
+            "hand, run this. It moves the old data aside. Go on only if it succeeds.",
             _commands(container, target.stamp),
         )
         for service, container in target.containers.items()
     )
-    return [target.stop, *on_volumes, target.start, _CLIENTS]
+    return [_CHECK_TOOL, target.stop, *on_volumes, target.start, _CLIENTS]
 
 
 def _commands(container: Mapping[str, Any], stamp: str) -> tuple[str, ...]:
     """Return one chain of commands, which moves nothing unless the restore has worked. The data
     directory itself stays, because it may be the mount point."""
     given = _options(container)
+    if urls := _listed_urls(given):
+        given[_URLS] = urls
     data = _word(_DATA, given)
     new = f"{data}/restored-{stamp}"
     flags = (*_IDENTITY, *([_TOKEN] if _TOKEN in given else []))
@@ -71,13 +81,21 @@ def _options(container: Mapping[str, Any]) -> dict[str, str]:
     return options
 
 
+def _listed_urls(given: Mapping[str, str]) -> str:
+    """Return the member's URLs as the initial cluster spells them, so that no name is resolved.
+    The task may advertise its address instead. Empty: they are not known."""
+    entries = (entry.partition("=") for entry in given.get(_CLUSTER, "").split(","))
+    return ",".join(url for name, _, url in entries if name == given.get(_NAME))
+
+
 def _word(option: str, given: Mapping[str, str]) -> str:
     """Return an option's value for a shell. If only the running task knows it, the shell takes it
     from etcd's variable, and stops if that is not set."""
     value = given.get(option, "").rstrip("/")
     is_relative = option in (_DATA, _WAL) and not value.startswith("/")
     if not value or is_relative or re.search("[$`]", value):
-        return f'"${{{_variable(option)}:?set it as in the task}}"'
+        source = _variable(_CLUSTER) if option == _URLS else "the task"
+        return f'"${{{_variable(option)}:?set it as in {source}}}"'
     return shlex.quote(value)
 
 
