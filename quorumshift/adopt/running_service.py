@@ -373,7 +373,8 @@ class RunningService:
     def asks_only_ecs(self) -> bool:
         """Whether its preset has no request, so that no function needs to be in its VPC."""
         declared = self.raft_keys[registry.ANY_SERVER] if self.preset else {}
-        return bool(declared) and {*declared} <= {"server", "ready_container", "spare_container"}
+        questions = declared.keys() - {"server"}
+        return bool(questions) and all(key.endswith("_container") for key in questions)
 
     @property
     def dialect(self) -> str:

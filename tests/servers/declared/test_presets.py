@@ -97,6 +97,16 @@ def test_a_nat_is_asked_for_only_if_a_function_calls_the_nodes(file, container):
     assert ("NAT" in said + file.read_text()) == load(file).reaches_nodes == (not container)
 
 
+@pytest.mark.parametrize("server", ["valkey", "redis", "mongodb", "kafka"])
+def test_no_nat_is_asked_for_a_preset_without_http(file, server):
+    account = one_service(ports=(7000, 7001))
+    network = account.services["db"]["networkConfiguration"]["awsvpcConfiguration"]
+    network["assignPublicIp"] = "ENABLED"
+    *_, said = run(account, file, "init", "--from-service", "main/db", "--server", server)
+    assert not load(file).reaches_nodes
+    assert "NAT" not in said + file.read_text()
+
+
 def test_an_unknown_server_is_asked_by_its_own_health_check(file):
     account = one_service(ports=(7000, 7001), healthCheck={"command": ["CMD", "check"]})
     account.init(file, "main/db")
