@@ -38,6 +38,9 @@ class Guard(Protocol):
     def follow(self, execution: str) -> Document:
         """Show an execution until it ends or the time is up, and return its record."""
 
+    def is_held(self) -> bool:
+        """Whether the active deployment is held."""
+
     def given_up_since(self, at: float) -> str:
         """Return why ECS has given a deployment up since then; empty: it has not."""
 
@@ -112,8 +115,15 @@ def _verdict(guard: Guard, before: Baseline, deadline: float, *, tool_failed: bo
             return _at_rest(good, guard.given_up_since(before.at))
         if active and time.monotonic() >= deadline:
             return Outcome(ExitCode.BROKEN, errors=(_timed_out("status"),))
-        began_nothing = tool_failed and is_shown and active == before.active
-        if began_nothing or time.monotonic() - unfollowed_since >= 2 * EVERY_SECONDS:
+        began_nothing = is_shown and active == before.active
+        if began_nothing and guard.is_held():
+            why = (
+                f"nothing new was deployed, and deployment {active} is still held; "
+                "`quorumshift status` says why, and how to end that"
+            )
+            return Outcome(ExitCode.BROKEN, errors=(why,))
+        is_overdue = time.monotonic() - unfollowed_since >= 2 * EVERY_SECONDS
+        if is_overdue or (began_nothing and tool_failed):
             why = f"no execution follows {active}; `quorumshift status` says whether it is held"
             return Outcome(ExitCode.BROKEN, errors=(why,))
         time.sleep(PAUSE_SECONDS)

@@ -21,6 +21,7 @@ from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
 from quorumshift.guard.decisions.identity import recognised
 from quorumshift.guard.model.journals import Identity
+from quorumshift.guard.model.record import Status
 from tasks.observe import handler as observe
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -36,7 +37,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         if wired.settings.observe_only:
             return {"refusal": REFUSAL}
         given_up = fleet.given_up_since(float(event[ACTIVITY_SINCE]))
-        return {"active": deployments().active() or "", "givenUp": given_up}
+        active = deployments().active() or ""
+        record = deployments().newest()
+        held = bool(record and record.id == active and record.status is Status.HELD)
+        return {"active": active, "held": held, "givenUp": given_up}
     try:
         identity = deployments().store.identity.read() or Identity()
         state = parse_cluster_state(observe(event, context))

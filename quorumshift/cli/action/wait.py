@@ -106,6 +106,9 @@ class _WaitingStep:
     def active(self) -> str:
         return str(self._activity(time.time())["active"])
 
+    def is_held(self) -> bool:
+        return bool(self._activity(time.time()).get("held"))
+
     def given_up_since(self, at: float) -> str:
         return str(self._activity(at)["givenUp"])
 

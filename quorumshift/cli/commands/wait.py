@@ -106,6 +106,10 @@ class _Guard:
         described = show_to_the_end(self.service, described, self.options, _left(self.deadline))
         return record(described, executions.place(execution), time.time())
 
+    def is_held(self) -> bool:
+        reader = self.service.node_by_node
+        return bool(reader and reader.hold())
+
     def given_up_since(self, at: float) -> str:
         reader = self.service.node_by_node
         return reader.given_up_since(at) if reader else ""

@@ -77,14 +77,24 @@ def test_a_tool_that_fails_still_gets_its_verdict(
     assert "quorumshift wait: apply ended with 255" in said
 
 
-def test_a_tool_that_fails_during_an_earlier_hold_is_reported_soon(tmp_path, monkeypatch):
+@pytest.mark.parametrize("code", [0, 7])
+def test_a_tool_that_deploys_nothing_during_a_hold_is_red_soon(code, tmp_path, monkeypatch):
     with terminal("double,hold", tmp_path, "bad:voter@0+8") as at:
         at.somebody_deploys()
         at.until_ended()
-        applying(at, monkeypatch, deploys=False, code=7)
+        applying(at, monkeypatch, deploys=False, code=code)
         began = at.world.hub.now
-        assert "whether it is held" in at.run(1, "wait apply")
+        assert "is still held" in at.run(1, "wait apply")
         assert at.world.hub.now - began < 60
+
+
+@pytest.mark.slow
+def test_a_rerun_waits_for_a_deployment_whose_event_was_lost(tmp_path, monkeypatch):
+    with terminal("double,unbaked,deaf", tmp_path) as at:
+        at.world.update_all(at.world.register(FIRST))
+        at.wait(20)
+        applying(at, monkeypatch, deploys=False)
+        assert "Deployed" in at.run(0, "wait apply")
 
 
 def test_a_last_service_that_ecs_shows_late_is_waited_for(tmp_path, monkeypatch):

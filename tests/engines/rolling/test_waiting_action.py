@@ -103,6 +103,21 @@ def test_an_earlier_deployment_ends_first_and_does_not_count(tmp_path, monkeypat
         assert job.step(wait="after", outcome="skipped") == (1, "skipped")
 
 
+@pytest.mark.slow
+def test_a_rerun_during_a_hold_is_red_soon_and_a_fix_is_waited_for(tmp_path, monkeypatch):
+    with terminal("double,hold,unbaked", tmp_path, "bad:crashes@0") as at:
+        at.somebody_deploys()
+        at.until_ended()
+        job, began = Job(at, monkeypatch), at.world.hub.now
+        job.step(wait="before")
+        assert job.step(wait="after", outcome="success") == (1, "failed")
+        assert at.world.hub.now - began < 60
+        assert "is still held" in job.log
+        job.step(wait="before")
+        at.world.update_all(at.world.register("fix"))
+        assert job.step(wait="after", outcome="success") == (0, "deployed")
+
+
 def test_a_guard_that_only_observes_fails_the_first_step(tmp_path, monkeypatch):
     with terminal("double,observes", tmp_path) as at, pytest.raises(BadInput, match="observes"):
         Job(at, monkeypatch).step(wait="before")
