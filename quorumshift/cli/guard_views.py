@@ -53,6 +53,7 @@ from quorumshift.guard.decisions.revisions import changing, edits_first_service,
 from quorumshift.guard.model.actions import Overrule
 from quorumshift.guard.other_nodes import OtherNodes
 from quorumshift.report import guard_plan as plan
+from quorumshift.report.answers import FOLLOW_IT
 from quorumshift.report.guard_view import MARK
 from quorumshift.report.nodes import NodeRow, count_line, node_rows
 from quorumshift.report.pages import preview_page
@@ -162,8 +163,10 @@ class GuardViews(Views):
         record = self._deployments.newest()
         found["snapshots"] = to_json(snapshot_status(self.service))
         found["paused"] = record.paused_by if record else ""
-        if found["execution"] and "nextCommand" in found:  # somebody is ending the hold
-            del found["next"], found["nextCommand"]
+        running = found["execution"]
+        if running and record and "nextCommand" in found and running["deployment"] != record.id:
+            del found["nextCommand"]  # somebody is ending the hold
+            found["next"] = FOLLOW_IT
         if unlock := self._unlock:
             found.setdefault("next", "when you are done, run `quorumshift resume`")
             why = "see `unlocked` above"

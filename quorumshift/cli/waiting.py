@@ -12,6 +12,7 @@ from typing import Protocol
 
 from quorumshift.cli.errors import ExitCode, code_of
 from quorumshift.domain.data import table
+from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
@@ -24,6 +25,8 @@ MOST_EXECUTIONS = 50
 UNCHANGED = "Unchanged: ECS has deployed nothing."
 _SHOWS_SECONDS = 9.0
 """How long ECS may take to show a deployment."""
+_NOTICES_SECONDS = 45.0
+"""How long an execution may take to end once it is superseded."""
 
 
 class Guard(Protocol):
@@ -102,7 +105,9 @@ def _verdict(guard: Guard, before: Baseline, deadline: float, *, tool_failed: bo
         if later := guard.executions_after(last):
             last = later[-1]
             record = guard.follow(last)
-            if failure := _failure(record):
+            is_prompt = time.monotonic() - tool_ended < _NOTICES_SECONDS
+            is_own_part = before.active and is_prompt and _was_only_superseded(record)
+            if not is_own_part and (failure := _failure(record)):
                 return failure
             if record["ending"] == ExecutionResult.DEPLOYED:
                 if good and _is_rollback(record):
@@ -142,6 +147,12 @@ def _failure(record: Document) -> Outcome | None:
     if gave_way and record["execution"].startswith(f"{DUE}-"):
         return None  # the guard's own replacement says nothing about the tool's version
     return Outcome(code_of(ending), record)
+
+
+def _was_only_superseded(record: Document) -> bool:
+    """Whether a later deployment has ended this one, and no fault. A tool does that to itself after
+    a hold: the execution for its first service takes over what the hold has left in the others."""
+    return bool(record.get("error") == REPLACED)
 
 
 def _is_rollback(record: Document) -> bool:

@@ -17,6 +17,8 @@ from quorumshift.report.reading import is_declared
 
 Status = Mapping[str, Any]
 
+FOLLOW_IT = "nothing; `quorumshift watch` follows the deployment"
+
 
 def answers(found: Status) -> dict[str, Any]:
     """Return the keys ``quorum``, ``tolerance``, ``next`` and ``nextCommand`` of a status."""
@@ -74,14 +76,14 @@ def _next(found: Status, quorum: bool | None) -> str:
     execution, deployment = table(found, "execution"), table(found, "deployment")
     if found["cluster"] is None:
         return "run `quorumshift doctor`"
-    if found.get("hold") and not execution:
-        return str(found["hold"]["ways"])
     if quorum is False:
         return "stop no task, and run `quorumshift recover`; it asks before it acts"
+    if found.get("hold") and not execution:
+        return str(found["hold"]["ways"])
     if deployment.get("waits"):
         return "run `quorumshift approve` or `quorumshift reject`"
     if execution:
-        return "nothing; `quorumshift watch` follows the deployment"
+        return FOLLOW_IT
     if found.get("gaps"):
         return str(found["gaps"][0]["fix"])
     if deployment:

@@ -244,6 +244,8 @@ def _restores_good_version(
     targets = [service for service in situation.services if service.name in record.targets]
     if any(map(state.asks_for_tag, targets)):
         return False
+    if last and last.only_waits and targets and record.targets.items() <= last.targets.items():
+        return last.restores  # it goes on as what it was
     if last and last.has_nothing_to_undo:  # to deploy the same again is how that is mended
         known = {target.id for target in (*last.back.values(), *last.targets.values())}
         known |= {version.deployment for version in last.versions.values()}

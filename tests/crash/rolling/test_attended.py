@@ -143,6 +143,7 @@ def test_each_function_may_stop_the_hung_task_that_a_rollback_takes_back(aborted
         ("static,outside", "idle@0 retire@0+10800 secret@0+300#1 asleep@0"),
         ("pool-beside,declared,outside", "late@60 hang@0#3 bad:crashes@60"),
         ("static,outside", "outage:raft@267+1800"),
+        ("pool-beside,declared,outside,lone", "checks@0 stop:deploy@331.5#3 restart@0"),
         ("static,outside,older,stingy", "late@60 hang@0#3 bad:crashes@60"),
         ("pool,declared,outside,lone", "breaker@0 idle@0 secret@330.1+1200 notice@0 pace@0+180"),
         ("static,outside,one-way", "hang@0#2 bad:joins@53.6 breaker@0"),

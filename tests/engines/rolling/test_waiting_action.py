@@ -105,7 +105,7 @@ def test_an_earlier_deployment_ends_first_and_does_not_count(tmp_path, monkeypat
 
 @pytest.mark.slow
 def test_a_rerun_during_a_hold_is_red_soon_and_a_fix_is_waited_for(tmp_path, monkeypatch):
-    with terminal("double,hold,unbaked", tmp_path, "bad:crashes@0") as at:
+    with terminal("static,hold,unbaked", tmp_path, "bad:crashes@0") as at:
         at.somebody_deploys()
         at.until_ended()
         job, began = Job(at, monkeypatch), at.world.hub.now
