@@ -260,7 +260,7 @@ class WebView:
     def __init__(self, service: Service, execution: Execution) -> None:
         from quorumshift.report.web.page import PageModel
 
-        self.model = PageModel(service.configuration.raft.policy)
+        self.model = PageModel(service.configuration.raft.policy, service.names.cluster)
         self._service = service
         self._execution = execution
         self._page = LivePage(self._act)

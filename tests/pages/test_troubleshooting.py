@@ -21,7 +21,7 @@ from quorumshift.guard.decisions import verdict
 from quorumshift.report.github import as_markdown
 from quorumshift.report.record import as_text, failure_of, record
 from quorumshift.report.timeline import Timeline
-from quorumshift.report.web.page import PageModel, as_html
+from quorumshift.report.web.page import PageModel, as_html, without_advice_to_report
 from tests.engines.rolling.terminal import ADDRESS
 from tests.pages.blocks import ROOT
 from tests.pages.failures import FAILURES, GOLDEN, after, messages, told
@@ -87,6 +87,7 @@ def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_comma
         for part in (failure.name, execution.cause, found["next"]):
             assert letters(part) in letters(text), output
     assert f"\nCommands:\n  {found['next']} " in message
+    assert "quorumshift report" not in json.dumps(without_advice_to_report(page))
 
 
 @pytest.mark.parametrize("what", FAILURES)

@@ -12,7 +12,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import (
     HandoverHistories,
     StepFunctionsExecutions,
 )
-from quorumshift.report.web.page import as_html, read_page_model
+from quorumshift.report.web.page import as_html, read_page_model, without_advice_to_report
 from quorumshift_rehearsal.deploying.execution import machine_arn
 
 if TYPE_CHECKING:
@@ -28,8 +28,8 @@ def write_page(world: World, configuration: Configuration, arn: str, load: LoadR
     client, names = world.client("stepfunctions"), configuration.names
     executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
     handovers = HandoverHistories(client, machine_arn(names.handover))
-    story = read_page_model(executions, handovers, arn, configuration.raft.policy)
-    document = story.whole(executions.describe(arn), time.time())
+    story = read_page_model(executions, handovers, arn, configuration.raft.policy, names.cluster)
+    document = without_advice_to_report(story.whole(executions.describe(arn), time.time()))
     if document["tasks"]:
         logs = _logs(world, configuration, str(story.document["revision"]["to"]))
         document["tasks"] = [{**one, "log": logs.last(one["task"])} for one in document["tasks"]]

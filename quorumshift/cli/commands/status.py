@@ -304,13 +304,15 @@ def add_report(command: Any) -> None:
 
 
 def _report(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.report.web.page import as_html, read_page_model
+    from quorumshift.report.web.page import as_html, read_page_model, without_advice_to_report
     from quorumshift.report.web.sharing import shared
 
     execution = service.execution(options.execution)
     policy = service.configuration.raft.policy
-    model = read_page_model(service.executions, service.handover_histories, execution.id, policy)
-    document = model.whole(execution, time.time())
+    model = read_page_model(
+        service.executions, service.handover_histories, execution.id, policy, service.names.cluster
+    )
+    document = without_advice_to_report(model.whole(execution, time.time()))
     if document["tasks"] and not options.share:
         document["tasks"] = _with_logs(service, document["tasks"])
     if options.share:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import re
 from collections.abc import Callable, Iterable
 from importlib.resources import files
 from typing import TYPE_CHECKING, Any
@@ -47,6 +48,23 @@ def as_html(document: dict[str, Any], live: str = "") -> str:
     )
 
 
+def without_advice_to_report(document: dict[str, Any]) -> dict[str, Any]:
+    """Remove the advice to run ``report`` from the page that it writes. The live page and the
+    action's keep that advice, because they have no logs."""
+    command = "quorumshift report"
+    advice = f" with `{command}`"
+    changed = {
+        "cause": document["cause"].replace(advice, ""),
+        "news": [
+            {**entry, "text": entry["text"].replace(advice, "")} for entry in document["news"]
+        ],
+    }
+    if document["next"].startswith(command):
+        changed["next"] = ""
+        changed["facts"] = {**document["facts"], "next": ""}
+    return document | changed
+
+
 def policy(style: str, script: str) -> str:
     """The Content-Security-Policy."""
     return (
@@ -72,10 +90,12 @@ _LAST_SEEN = (
 
 
 class PageModel(Timeline):
-    """The data of the page: the deployment's timeline, and its state at each moment."""
+    """The data of the page: the deployment's timeline, and its state at each moment.
+    ``cluster``: the name of the ECS cluster, if the caller knows it."""
 
-    def __init__(self, policy: Policy) -> None:
+    def __init__(self, policy: Policy, cluster: str = "") -> None:
         super().__init__()
+        self._cluster = cluster
         self._snapshots = SnapshotSeries(policy)
         self._pending: list[tuple[Event, Callable[[Event], None]]] = []
         """The events that the snapshots do not include yet, each with the method that adds it."""
@@ -115,6 +135,8 @@ class PageModel(Timeline):
             "ending": found["ending"],
             "cause": failure_of(execution, self.place).text("\n"),
             "execution": execution.name,
+            **_name_and_region(execution),
+            "cluster": self._cluster,
             "console": execution_page(execution.id),
             "began": execution.started,
             "ended": execution.stopped,
@@ -141,6 +163,12 @@ class PageModel(Timeline):
         self._pending.clear()
 
 
+def _name_and_region(execution: Execution) -> dict[str, str]:
+    """Read ``service.name`` and the region from the ARN of an execution of ``<name>-deploy``."""
+    match = re.search(r":states:(?P<region>[^:]+):\d+:execution:(?P<name>.+)-deploy:", execution.id)
+    return match.groupdict() if match else {}
+
+
 def _shown(entry: TimelineEntry) -> dict[str, Any]:
     bad = entry.is_failure or entry.kind == "task"
     shown = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
@@ -148,10 +176,14 @@ def _shown(entry: TimelineEntry) -> dict[str, Any]:
 
 
 def read_page_model(
-    executions: StepFunctionsExecutions, handovers: HandoverHistories, arn: str, policy: Policy
+    executions: StepFunctionsExecutions,
+    handovers: HandoverHistories,
+    arn: str,
+    policy: Policy,
+    cluster: str,
 ) -> PageModel:
     """Read the histories of the execution ``arn`` and of its handovers."""
-    model = PageModel(policy)
+    model = PageModel(policy, cluster)
     for event in executions.history(arn):
         model.take(event)
     add_handovers(model, handovers)

@@ -16,6 +16,7 @@ from awsstage.testing.service import until
 from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import TRAFFIC, Pause
+from quorumshift.names import Names
 from quorumshift.report.views import view_of
 from quorumshift.report.web.page import as_html
 from quorumshift.report.web.snapshots import STAGES_SAY
@@ -23,7 +24,7 @@ from tests.browser import CHROMIUM, MISSING, chromium
 from tests.engines.rolling.terminal import terminal
 from tests.engines.rolling.test_commands import APPROVALS, OF_BLUE_GREEN, rolled_back_after_a_node
 from tests.report.web.histories import deployment, document, long_story, replayed, turned_back
-from tests.report.web.test_page import HOSTILE
+from tests.report.web.test_page import HOSTILE, report_of_a_crash
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
@@ -216,7 +217,7 @@ def test_a_person_approves(page: Page) -> None:
     which: list[str] = []
     service: Any = SimpleNamespace(
         configuration=configuration,
-        names=None,
+        names=Names("sample"),
         handover_histories=SimpleNamespace(news=lambda _: []),
         deployments=SimpleNamespace(active=lambda: which[-1]),
         approver=SimpleNamespace(decide=decide),
@@ -382,6 +383,24 @@ HARD_TO_READ = """() => {
     }
     return found;
 }"""
+
+
+@pytest.mark.parametrize("width", [320, 390])
+def test_a_phone_shows_the_guard_the_verdict_and_the_end_of_the_log_on_its_first_screen(
+    page: Page, opened: Open, tmp_path: Path, width: int
+) -> None:
+    story = report_of_a_crash(tmp_path)
+    log = f"opening /data/{'x' * 90}\n" * 50 + "panic: no such table"
+    page.set_viewport_size({"width": width, "height": 844})
+    opened({**story, "tasks": [{**story["tasks"][0], "log": log}] * 3})
+    assert text(page, "where") == "Guard sample · cluster sample-cluster · us-east-1"
+    shown = page.locator("#tasks pre:visible")
+    box = shown.bounding_box()
+    assert page.locator("#cause").bounding_box()["y"] < box["y"] < 844 - box["height"]
+    until(lambda: shown.evaluate("log => log.scrollHeight - log.scrollTop - log.clientHeight < 2"))
+    assert page.evaluate(CUT_OFF) == []
+    *_, failed, restored = page.locator("#lanes dd:has(.l-new) .task").all()
+    assert failed.bounding_box()["y"] < restored.bounding_box()["y"], "the captions overlap"
 
 
 def lanes(page: Page) -> dict[str, str]:

@@ -7,13 +7,15 @@ import hashlib
 import json
 import re
 from html.parser import HTMLParser
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.report.web.page import PageModel, as_html
+from quorumshift.report.web.page import PageModel, as_html, without_advice_to_report
 from quorumshift.report.web.sharing import shared
+from tests.pages.playground import playground
 from tests.report.web.histories import deployment, document
 
 HOSTILE = "</script><script>alert(1)</script><img src=x onerror=alert(1)>\u2028\x1b[2J"
@@ -59,6 +61,29 @@ class Parts(HTMLParser):
     def handle_data(self, data: str) -> None:
         if self._inside:
             self.texts.append((self._inside, data))
+
+
+def report_of_a_crash(folder: Path, options: str = "") -> dict[str, Any]:
+    """The data of the page that ``report`` writes after a new voter has crashed."""
+    with playground("static", folder, "bad:voter@0+120") as at:
+        at.somebody_deploys()
+        at.until_ended()
+        at.run(0, f"report -o {folder}/crash.html {options}")
+    parts = Parts((folder / "crash.html").read_text(encoding="utf-8"))
+    return json.loads(dict(parts.texts)["script application/json"])
+
+
+@pytest.mark.parametrize("options", ["", "--share"])
+def test_a_report_names_its_guard_and_does_not_advise_itself(tmp_path: Path, options: str) -> None:
+    story = report_of_a_crash(tmp_path, options)
+    assert (story["name"], story["cluster"]) == ("sample", "sample-cluster")
+    assert "Next: Read the task's log, fix the image" in story["cause"]
+    assert "quorumshift report" not in json.dumps(story)
+
+
+def test_a_report_keeps_the_advice_of_another_command() -> None:
+    story = {**document(), "next": "quorumshift rollback"}
+    assert without_advice_to_report(story) == story
 
 
 def test_one_file_holds_everything() -> None:

@@ -37,7 +37,9 @@ class Page(View):
         client = NearStepFunctions()
         self._executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
         self._handovers = HandoverHistories(client, machine_arn(names.handover))
-        self._story = PageModel(rehearsal.configuration.raft.policy)
+        self._story = PageModel(
+            rehearsal.configuration.raft.policy, rehearsal.configuration.names.cluster
+        )
         self._arn = ""
         self._seen = self._second = 0
         self._page = LivePage(lambda action: f"a rehearsal takes no {action}")

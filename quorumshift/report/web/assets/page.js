@@ -50,6 +50,8 @@ function show(id, text) {
   part.hidden = !text;
 }
 
+const dotted = (...parts) => parts.filter(Boolean).join(" · ");
+
 /** 2:05, or 1:00:00. */
 function clock(seconds) {
   const whole = Math.max(0, Math.round(seconds));
@@ -89,7 +91,7 @@ function render() {
   if (follows) shownAt = end();
   const frame = frameAt(shownAt + 0.01);
   const last = follows && isOver();
-  document.title = `${follows ? story.title : clock(shownAt - story.began)} · ${story.execution}`;
+  document.title = dotted(story.name, follows ? story.title : clock(shownAt - story.began), story.execution);
   show("title", last ? "" : story.title);
   show("clock", isOver() ? `took ${clock(length())}` : `for ${clock(length())}`);
   show("about", story.execution);
@@ -225,6 +227,8 @@ function turn({ goal, why }) {
 
 /** What does not depend on the chosen moment. */
 function renderWhole() {
+  const owner = story.name && `${story.nodeByNode ? "Guard" : "Service"} ${story.name}`;
+  show("where", dotted(owner, story.cluster && `cluster ${story.cluster}`, story.region));
   $("shift").hidden = $("key-traffic").hidden = Boolean(story.nodeByNode);
   if (story.nodeByNode) for (const [id, text] of Object.entries(NODE_BY_NODE)) $(id).textContent = text;
   draw("facts", story.facts, (facts) =>
@@ -240,13 +244,19 @@ function renderWhole() {
   const tasks = story.tasks;
   $("failed").hidden = !tasks.length;
   draw("tasks", tasks, (all) =>
-    all.map((task) =>
-      make("details", { open: true }, make("summary", {}, `${task.node ? `${task.node}, task ` : ""}${task.task}: ${task.reason}`), task.log ? make("pre", {}, task.log) : null),
+    all.map((task, at) =>
+      make("details", { open: at === 0, ontoggle: showEndOfLog }, make("summary", {}, `${task.node ? `${task.node}, task ` : ""}${task.task}: ${task.reason}`), task.log ? make("pre", {}, task.log) : null),
     ),
   );
   renderTrack();
   renderLanes();
   renderLoad();
+}
+
+/** A crash is in the last lines. */
+function showEndOfLog({ target }) {
+  const log = target.querySelector("pre");
+  if (log) log.scrollTop = log.scrollHeight;
 }
 
 function check({ name, passed, reason, evidence }) {
@@ -315,12 +325,14 @@ function renderLanes() {
   $("lanes").replaceChildren(...marksRow(), ...rows.flatMap(([name, bars]) => laneRow(name, bars)), ...axisRow());
 }
 
-/** A text that begins at a time, or near the right edge ends there. */
-function captionAt(time, text, className = "") {
+/** A text that begins at a time, or ends there if it is past `lastStart` percent of the width. */
+function captionAt(time, text, className = "", lastStart = 60) {
   const [made, percent] = [make("span", { className }, text), x(time) / 10];
-  if (percent > 85) made.style.right = `${100 - percent}%`;
+  const ends = percent > lastStart;
+  if (ends) made.style.right = `${100 - percent}%`;
   else made.style.left = `${percent}%`;
-  made.classList.toggle("ends", percent > 85);
+  made.style.maxWidth = `${ends ? percent : 100 - percent}%`;
+  made.classList.toggle("ends", ends);
   return made;
 }
 
@@ -333,7 +345,7 @@ function marks() {
 
 function marksRow() {
   const { bakes, verdict } = marks();
-  const baking = make("p", { className: "captions" }, ...bakes.map(([from]) => captionAt(from, "bake")));
+  const baking = make("p", { className: "captions" }, ...bakes.map(([from]) => captionAt(from, "bake", "", 85)));
   const judged = verdict && captionAt(verdict.at, `verdict: ${verdict.verdict}`, verdict.verdict === "good" ? "" : "bad");
   return [make("dt", {}), make("dd", { id: "marks" }, judged ? make("p", { className: "captions" }, judged) : null, baking)];
 }
@@ -341,7 +353,7 @@ function marksRow() {
 function axisRow() {
   const step = [5, 15, 30, 60, 120, 300, 600, 1800, 3600, 21600].find((one) => length() / one <= 6) ?? 86400;
   const times = Array.from({ length: Math.floor((0.85 * length()) / step) + 1 }, (_, at) => at * step);
-  const ticks = times.map((after) => captionAt(story.began + after, clock(after)));
+  const ticks = times.map((after) => captionAt(story.began + after, clock(after), "", 100));
   return [make("dt", {}), make("dd", { id: "axis" }, make("p", { className: "captions" }, ...ticks))];
 }
 
@@ -358,12 +370,15 @@ function laneRow(name, bars) {
   if (verdict) picture.append(shape("path", { class: "t-turn", d: `M${x(verdict.at)} 0V20` }));
   const tasks = bars.filter((bar, at) => bar.task && bars.findIndex((one) => one.task === bar.task) === at);
   const captions = tasks.map((bar, at) => {
-    const caption = captionAt(bar.from, bar.task, "task");
+    const caption = captionAt(bar.from, bar.task, "task", tasks[at + 1] ? 100 : 60);
     caption.title = bar.task;
     if (tasks[at + 1]) caption.style.maxWidth = `${(x(tasks[at + 1].from) - x(bar.from)) / 10}%`;
     return caption;
   });
-  return [make("dt", {}, name), make("dd", {}, picture, make("p", { className: "captions" }, ...captions))];
+  // A caption that runs to the left would cover the one before it, so it gets its own line.
+  const below = captions.length > 1 && captions.at(-1).classList.contains("ends") ? [[captions.pop()]] : [];
+  const lines = [captions, ...below].map((line) => make("p", { className: "captions" }, ...line));
+  return [make("dt", {}, name), make("dd", {}, picture, ...lines)];
 }
 
 /** The requests of a rehearsal, a bar for each second; the line is its slowest write. */
