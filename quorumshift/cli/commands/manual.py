@@ -42,6 +42,7 @@ MOVED = {
     "rolling#the-bake": "deploy#the-bake",
     "tutorial": "try-it",
     "tutorial#tutorial-guard-a-cluster": "try-it",
+    "your-own-raft#admin-apis-that-can-only-be-read": "your-own-raft#an-existing-admin-api",
 }
 """A page or section of an earlier release → where its text is. Installed guards and users' files
 keep the old names. A section that is not listed has moved with its page."""
