@@ -132,7 +132,8 @@ class RollingWatcher(Watcher):
         if self._flaws and failures + self._replaced_by_bad(down) >= tolerance:
             return CAME_BACK_BAD
         flawed = sum(task.address in down for task in self._failed if service.flaws.get(task))
-        if service.shape.joins and 1 < flawed == len(down) <= 1 + service.desired - world.size:
+        votes_unasked = service.shape.joins or service.shape.pooled
+        if votes_unasked and 1 < flawed == len(down) <= 1 + service.desired - world.size:
             return SCALED_OUT
         retired = {at for _, at, why in service.ended if why == RETIRED} & down
         flaws = set(map(service.flaw_of, service.primaries.values()))
@@ -267,7 +268,9 @@ class RollingWatcher(Watcher):
         self._released |= {task.address for task in self._locked - locked}
         self._released -= {task.address for task in locked}
         given_up = self._kept - kept
-        least = min(world.size, service.desired) - service.shape.stops_first
+        # A rollback may have corrected a pool's percentages, so that no task starts beside it.
+        has_no_room = service.shape.pooled and all(p[1] <= 100 for p in service.percent.values())
+        least = min(world.size, service.desired) - (service.shape.stops_first or has_no_room)
         # A rollback between the observation and the step dooms the one voter without a lock.
         doomed = len(self.voting()) > len(kept) and world.hub.now - service.turned_at < STEP_SECONDS
         if given_up and len(kept) + unseen + doomed < least:
@@ -391,7 +394,9 @@ class RollingWatcher(Watcher):
         fails = any(service.flaw_of(one) in (CRASHES, NEVER_JOINS) for one in flawed)
         reverted = service.unread and self.world.deeds.reverted
         last = self.world.aws.messages[-1:] if fails or reverted else ()
-        return any("voters are healthy" in " ".join(text.split()) for _, _, text in last)
+        return any(
+            re.search(r"voters\s+are\s+healthy|nodes\s+are\s+ready", text) for _, _, text in last
+        )
 
     def _executes(self) -> bool:
         running = (one for one in self.world.machines.all.values() if one.status == "RUNNING")

@@ -122,7 +122,7 @@ def test_a_static_node_that_hangs_has_one_row(hung, tmp_path):
     with terminal("static", tmp_path) as at:
         hang(at, *hung)
         shown = at.run(0, "status")
-        assert tuple(re.findall(r"(node-\d) 10\S+ - sample:11 down locked", shown)) == hung
+        assert tuple(re.findall(r"(node-\d) 10\S+ - sample:11 unreachable locked", shown)) == hung
         assert not re.search("sample.local|has stopped", shown)
         at.world.watcher.wrong.clear()
 
