@@ -133,7 +133,9 @@ class RollingWatcher(Watcher):
             return CAME_BACK_BAD
         flawed = sum(task.address in down for task in self._failed if service.flaws.get(task))
         votes_unasked = service.shape.joins or service.shape.pooled
-        if votes_unasked and 1 < flawed == len(down) <= 1 + service.desired - world.size:
+        most = sum(n * service.percent[name][1] // 100 for name, n in service.counts.items())
+        added = most - world.size if service.desired > world.size else 0
+        if votes_unasked and 1 < flawed == len(down) <= added:
             return SCALED_OUT
         retired = {at for _, at, why in service.ended if why == RETIRED} & down
         flaws = set(map(service.flaw_of, service.primaries.values()))

@@ -97,8 +97,8 @@ def test_an_urgent_retirement_is_tried_again_without_a_second_node(cluster, shap
     assert untouched(at) == 2
 
 
-@pytest.mark.parametrize(("date", "bakes"), [(86_400, 1), (400, 0)])
-def test_a_retirement_has_one_bake_unless_aws_would_come_first(cluster, date, bakes):
+@pytest.mark.parametrize(("date", "bakes"), [(86_400, 3), (400, 0)])
+def test_each_service_of_a_retirement_bakes_unless_aws_would_come_first(cluster, date, bakes):
     at = cluster("static", f"retire@0+{date}")
     at.until(lambda: subjects(at).count("deployed") == 3)
     assert (at.world.hub.now - at.world.began) // 300 == bakes
