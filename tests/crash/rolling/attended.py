@@ -62,6 +62,7 @@ GUESSED = "every node answered no, so the first unlock was a guess"
 FAILED_MIDWAY = "the old version failed midway, and had no volumes"
 TURNED_BAD = "tasks began to fail only while the deployment baked or waited"
 NO_ROOM = "ECS placed no task after a change of the network, which may have been why"
+BREAKER_REVERTED = "ECS's circuit breaker gave one converted volume to the old version"
 TOOL_GAVE_UP = "the team's tool stopped waiting, and the guard has said so"
 _AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deployment")
 _LONGEST_OUTAGE = 1800.0
@@ -234,7 +235,7 @@ class AttendedWorld(_Day):
             yield (
                 "data",
                 "data are lost that the day without a guard keeps",
-                "" if is_kept else for_good,
+                "" if is_kept else for_good or self._why_reverted(),
             )
         if (longer := watcher.down_seconds - twin.watcher.down_seconds - LONGER_SECONDS) > 0:
             both = f"{watcher.down_seconds:.0f} s, and {twin.watcher.down_seconds:.0f} s"
@@ -259,6 +260,13 @@ class AttendedWorld(_Day):
             return ALL_SAY_NO
         is_late = any(one.at and one.kind in (SECRET, *FAIL_AS_VOTERS) for one in self.schedule)
         return self.watcher.excuse or TURNED_BAD * (is_late and self.watcher.had_baked)
+
+    def _why_reverted(self) -> str:
+        """It counts for one volume, in a service whose own circuit breaker has tripped."""
+        service = self.service
+        names = {task.set.group for task in service.unread}
+        tripped = {one.group for one in service.broken if service.has_tripped(one)}
+        return BREAKER_REVERTED if len(names) == 1 and names <= tripped else ""
 
     def _why_undeployed(self) -> str:
         """It counts only if the cluster serves in the end, and somebody was told of the end."""
