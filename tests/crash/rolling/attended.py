@@ -235,7 +235,7 @@ class AttendedWorld(_Day):
             yield (
                 "data",
                 "data are lost that the day without a guard keeps",
-                "" if is_kept else for_good or self._why_reverted(),
+                "" if is_kept else for_good or BREAKER_REVERTED * watcher.is_lost_to_breaker(),
             )
         if (longer := watcher.down_seconds - twin.watcher.down_seconds - LONGER_SECONDS) > 0:
             both = f"{watcher.down_seconds:.0f} s, and {twin.watcher.down_seconds:.0f} s"
@@ -260,13 +260,6 @@ class AttendedWorld(_Day):
             return ALL_SAY_NO
         is_late = any(one.at and one.kind in (SECRET, *FAIL_AS_VOTERS) for one in self.schedule)
         return self.watcher.excuse or TURNED_BAD * (is_late and self.watcher.had_baked)
-
-    def _why_reverted(self) -> str:
-        """It counts for one volume, in a service whose own circuit breaker has tripped."""
-        service = self.service
-        names = {task.set.group for task in service.unread}
-        tripped = {one.group for one in service.broken if service.has_tripped(one)}
-        return BREAKER_REVERTED if len(names) == 1 and names <= tripped else ""
 
     def _why_undeployed(self) -> str:
         """It counts only if the cluster serves in the end, and somebody was told of the end."""

@@ -14,6 +14,7 @@ from tests.crash.machines import DEPLOY, Execution
 from tests.crash.rolling.scheduler import (
     CRASHES,
     CRASHES_AS_VOTER,
+    DRAINED,
     HANGS_AS_VOTER,
     NEVER_JOINS,
     RETIRED,
@@ -139,6 +140,9 @@ class RollingWatcher(Watcher):
             return SCALED_OUT
         retired = {at for _, at, why in service.ended if why == RETIRED} & down
         flaws = set(map(service.flaw_of, service.primaries.values()))
+        drained = {task.address for task, why in service.evicted.items() if why == DRAINED}
+        if (retired or drained & down) and self.is_lost_to_breaker():
+            return BEYOND_TOLERANCE  # no node can be spared beside that one
         if retired and flaws <= {CRASHES, NEVER_JOINS}:
             return BEYOND_TOLERANCE  # no successor could take their place before the date
         stopped = {at for _, at, why in service.ended if why == SCALED} & down
@@ -156,6 +160,14 @@ class RollingWatcher(Watcher):
         if service.shape.joins and self._flaws and not self._could_act_since(dead_since):
             return UNSEEN
         return ""
+
+    def is_lost_to_breaker(self) -> bool:
+        """Whether one node cannot start, because ECS's circuit breaker has given its converted
+        volume to the old version."""
+        service = self.world.service
+        names = {task.set.group for task in service.unread}
+        tripped = {one.group for one in service.broken if service.has_tripped(one)}
+        return len(names) == 1 and names <= tripped
 
     def _replaced_by_bad(self, down: set[str]) -> int:
         """How many failed voters ECS has brought back in a flawed version, which has failed too.

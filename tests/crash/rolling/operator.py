@@ -19,7 +19,12 @@ _WAITS_SECONDS = 300.0
 _SHOWS_SECONDS = 5.0
 """A deployment that begins so shortly before a command may have replaced its node."""
 GOOD_NEWS = ("started", "deployed", "takes long")
-_DEPLOY_AGAIN = ("(DeploymentActive)", "failed (Transient)", "failed (ClusterUnsettled)")
+_DEPLOY_AGAIN = (
+    "(DeploymentActive)",
+    "failed (Transient)",
+    "failed (ClusterUnsettled)",
+    "failed (SnapshotFailed)",
+)
 """The subjects of the messages that advise it."""
 _OPTIONS = {
     "unlock": "--yes",
