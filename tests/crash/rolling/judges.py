@@ -232,7 +232,7 @@ class RollingWatcher(Watcher):
             if not self.forced:
                 self.say("quorum", "the cluster has lost its quorum")
         failed = (self._has_failed(one) for one in service.primaries.values())
-        shows = world.aws.alarms or any(failed)
+        shows = (world.aws.alarms and not self._began_under_alarm()) or any(failed)
         self.bad_since = (self.bad_since or world.hub.now) if shows else None
         self._alarmed = bool(world.aws.alarms)
         settled = all(map(service.is_current, service.staying)) and not self._misplaced()
@@ -246,6 +246,15 @@ class RollingWatcher(Watcher):
             self.say(
                 "converted", f"the old version got the volume of {service.unread[0].set.group}"
             )
+
+    def _began_under_alarm(self) -> bool:
+        """Whether a tool has deployed while the alarm fired. ECS then ignores that alarm for the
+        whole deployment, and so does the guard: it may be the reason for a fix."""
+        world = self.world
+        alarms = [one for one in world.schedule if one.kind == "alarm"]
+        made = min(one.made for one in world.service.primaries.values()) - world.began
+        is_tools = any(one.kind == "update" and abs(one.at - made) < 1 for one in world.schedule)
+        return is_tools and any(one.at < made < one.at + one.seconds for one in alarms)
 
     def _has_failed(self, one: TaskSet) -> bool:
         """Up to two tasks that no poll has seen vote are forgiven once their secret is mended."""
