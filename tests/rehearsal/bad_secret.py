@@ -74,10 +74,12 @@ class Team(Rehearsal):
         return {task for task in self.ecs.tasks() if task.wanted}
 
     def messages(self):
-        """The title and the text of each message. A subject is ``guard: title: node (error)``."""
+        """The title and the text of each message, but not of CloudWatch's alarms. A subject is
+        ``guard: title: node (error)``."""
         return [
             (subject[1].strip(), " ".join(event.data["message"].split()))
             for event in self.world.events.all("notification")
+            if '"AlarmName"' not in event.data["message"]
             if (subject := re.match(r"\w+: ([^:(]+)", event.text))
         ]
 
@@ -125,6 +127,7 @@ def retire_with_a_bad_secret(team, old):
     ends = [(title, text) for title, text in messages if title in ("started", "stopping", *ENDS)]
     assert [title for title, _ in ends] == ["started", "stopping", "held"], messages
     assert "secrets, files, volumes and network" in dict(ends)["held"]
+    assert "the hold has ended" not in dict(messages), messages
     assert not re.search("roll(ed|ing) back", str(messages), re.IGNORECASE), messages
 
 

@@ -40,11 +40,20 @@ def _is_guarded(known: Knowledge) -> bool:
     return all(map(is_hold, gaps)) and _serves(known) and not known.observation.unlock
 
 
+def _hold_has_ended(known: Knowledge) -> bool:
+    """Whether nothing is held. A hold with nothing to undo leaves no service unfinished, and lasts
+    until the next deployment."""
+    observation = known.observation
+    record = observation.record
+    awaits_fix = record and record.has_nothing_to_undo and record.holds(observation.services)
+    return not (on_hold(observation) or awaits_fix)
+
+
 _IS_OVER: dict[Kind, Callable[[Knowledge], bool]] = {
     alerts.OUTAGE: _serves,
     alerts.FAILED_LATE: _no_voter_fails,
     alerts.NOT_GUARDED: _is_guarded,
-    alerts.HELD: lambda known: not on_hold(known.observation),
+    alerts.HELD: _hold_has_ended,
     alerts.NO_SNAPSHOT: lambda known: not is_missing(known),
     alerts.NODES_DUE: lambda known: _serves(known) and not known.maintenance[0].nodes,
 }
