@@ -56,6 +56,14 @@ class Baseline:
     at: float
     execution: str
     active: str
+    was_held: bool = False
+
+    @classmethod
+    def of(cls, guard: Guard, execution: str) -> Baseline:
+        """Return the baseline of this moment."""
+        at = time.time()
+        active = guard.active()
+        return cls(at, execution, active, was_held=bool(active) and guard.is_held())
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +115,9 @@ def _verdict(guard: Guard, before: Baseline, deadline: float, *, tool_failed: bo
             record = guard.follow(last)
             is_prompt = time.monotonic() - tool_ended < _NOTICES_SECONDS
             is_own_part = before.active and is_prompt and _was_only_superseded(record)
-            if not is_own_part and (failure := _failure(record)):
+            # During a hold, the good version may be just what the tool deploys.
+            is_revert = before.was_held and _has_restored(record) and not (good or tool_failed)
+            if not (is_own_part or is_revert) and (failure := _failure(record)):
                 return failure
             if record["ending"] == ExecutionResult.DEPLOYED:
                 if good and _is_rollback(record):
@@ -139,7 +149,7 @@ def _failure(record: Document) -> Outcome | None:
     ending = ExecutionResult(record["ending"])
     if ending is ExecutionResult.RUNNING:
         return Outcome(ExitCode.BROKEN, record, (_timed_out(f"watch {record['execution']}"),))
-    if ending is ExecutionResult.DEPLOYED and table(record, "nodeByNode").get("restores"):
+    if _has_restored(record):
         return Outcome(ExitCode.ROLLED_BACK, record)
     if ending in (ExecutionResult.DEPLOYED, ExecutionResult.SKIPPED):
         return None
@@ -147,6 +157,12 @@ def _failure(record: Document) -> Outcome | None:
     if gave_way and record["execution"].startswith(f"{DUE}-"):
         return None  # the guard's own replacement says nothing about the tool's version
     return Outcome(code_of(ending), record)
+
+
+def _has_restored(record: Document) -> bool:
+    """Whether this execution has brought the good version back after an unfinished deployment."""
+    restores = table(record, "nodeByNode").get("restores")
+    return bool(restores and record["ending"] == ExecutionResult.DEPLOYED)
 
 
 def _was_only_superseded(record: Document) -> bool:

@@ -63,7 +63,7 @@ class _WaitingStep:
         for execution in self._newest(status_filter="RUNNING"):
             self._log.say("An earlier deployment is under way, and must end first.")
             self.follow(execution)
-        baseline = Baseline(time.time(), next(iter(self._newest()), ""), self.active())
+        baseline = Baseline.of(self, next(iter(self._newest()), ""))
         self._baseline.write_text(json.dumps(asdict(baseline)), encoding="utf-8")
         self._log.say("Ready. The step with wait: after judges what is deployed from now on.")
         return ExitCode.OK

@@ -53,7 +53,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
             return say("wait", why, ExitCode.BROKEN)
     guard = _Guard(service, options, deadline)
     last = next(service.executions.newest(1), None)
-    before = waiting.Baseline(time.time(), last.id if last else "", guard.active())
+    before = waiting.Baseline.of(guard, last.id if last else "")
     try:
         code = subprocess.run(options.program, stdout=sys.__stderr__, check=False).returncode
     except OSError as error:

@@ -116,10 +116,20 @@ def _after_other_primary(
     tried = record.tried.get(service.name)
     was_new = not good.is_same(tried) if tried else target.revision != good.revision
     by_ecs = primary.at < target.at or (failed and not good.differs(service.version))
-    if not (by_ecs or (was_new and not record.only_restarts and record.is_back(service))):
+    is_undone = was_new and record.is_back(service)
+    if not (by_ecs or (is_undone and not (record.only_restarts or _began_as_revert(record)))):
         return superseded(record, primary.name)
     why = f"the service {service.name} was rolled back: {failed or 'by ECS or its owner'}"
     return rolling_back(replace(record, ended_by=EndedBy.ENGINE, message=why), situation.services)
+
+
+def _began_as_revert(record: Record) -> bool:
+    """Whether all that it adds to an unfinished deployment is the good version. A further service
+    that goes back then continues the tool's revert, and shows no failure."""
+    added = [name for name, target in record.targets.items() if target.id not in record.unproven]
+    return 0 < len(added) < len(record.targets) and all(
+        name in record.tried and not record.good(name).differs(record.tried[name]) for name in added
+    )
 
 
 def _follow_rollback(state: State, record: Record, situation: Situation) -> Record:

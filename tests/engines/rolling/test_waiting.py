@@ -6,6 +6,7 @@ import pytest
 
 from quorumshift.cli.commands import wait
 from tests.crash.faults import Fault
+from tests.crash.rolling.judges import OLD
 from tests.crash.rolling.world import FIRST
 from tests.engines.rolling.terminal import terminal
 
@@ -172,3 +173,36 @@ def test_a_retirement_that_the_tool_supersedes_does_not_decide(
     with terminal("static,unbaked", tmp_path, faults) as at:
         assert at.json(code, "wait apply")["execution"].startswith("follow-")
         assert set(at.revisions()) == {runs}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", ["static,hold", "double,hold"])
+def test_a_revert_that_ends_a_hold_is_green(shape, tmp_path, monkeypatch):
+    def reverting(*_, **__):
+        at.world.update_all(OLD)
+        at.world.hub.sleep(10)
+        return SimpleNamespace(returncode=0)
+
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
+    monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=reverting))
+    with terminal(shape, tmp_path, "bad:voter@0+8") as at:
+        at.somebody_deploys()
+        at.until_ended()
+        assert "Restored" in at.run(0, "wait apply")
+        assert set(at.revisions()) == {"11"}
+
+
+@pytest.mark.slow
+def test_a_fix_of_a_hold_that_its_tool_takes_back_is_red(tmp_path, monkeypatch):
+    def giving_up(*_, **__):
+        for revision in (at.world.register("fix"), OLD):
+            at.world.update_all(revision)
+            at.world.hub.sleep(60)
+        return SimpleNamespace(returncode=0)
+
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
+    monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=giving_up))
+    with terminal("static,hold", tmp_path, "bad:voter@0+8") as at:
+        at.somebody_deploys()
+        at.until_ended()
+        at.run(3, "wait apply")
