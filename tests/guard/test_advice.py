@@ -288,3 +288,9 @@ def test_a_node_is_named_by_its_service_only_if_that_is_its_own():
     assert name("good0 | good0 good0", n0=DOWN, leader="n1") == "s0`"
     assert name("good0 | good0 good0", n2=DOWN) == "1`"
     assert name("good0 good0 good0", desired=1, n2=DOWN, limits=MANAGED) == "2`"
+
+
+def test_the_network_is_not_suspected_if_every_node_answers():
+    unready = says(complaint="it is not ready")
+    said = advice(OLD, n1=unready, n2=unready, **DECLARED)
+    assert said.startswith("read the logs of s1 and s2")

@@ -159,6 +159,13 @@ CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
         "the rollback's advice": (ADVISED | CRASHES, HELD, True, "wait"),
         "another error": (CRASHES | failure(), HELD, True, "wait"),
         "a late rollback": (ADVISED | failure("RollbackFailed"), HELD, True, "unlock"),
+        "the rollback has no task left to replace": (
+            {"rollback": {"poll": {"failures": ["task"], "memory": {"left": 0}}}}
+            | failure("RollbackFailed"),
+            HELD,
+            False,
+            f"{LOOK_OUTSIDE}. Then deploy a fix in your usual way",
+        ),
         "the good version fails too": (
             CRASHES | failure("RollbackFailed"),
             HELD,

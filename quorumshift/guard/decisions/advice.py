@@ -405,7 +405,8 @@ def _advice_without_command(current_outage: Outage, observation: Observation) ->
     logs = f"read the logs of {and_list(current_outage.mute)}"
     if may_end_soon(observation):
         return logs
-    first = logs if current_outage.leaderless else f"{_BLIND}, and {logs}"
+    all_answer = all(node.report for node in observation.facts.observation.nodes if node.task)
+    first = logs if current_outage.leaderless or all_answer else f"{_BLIND}, and {logs}"
     return f"{first}. If they are broken, deploy a fix in your usual way"
 
 

@@ -112,9 +112,14 @@ def ways_out_of_hold(data: DeployState, record: Record | None, *, managed: bool)
     poll = last_poll(data)
     twins = error == TWINS
     ways = record.ways_out(twins=twins) if record else ways_out(error == FROZEN, twins=twins)
+    good_version_fails = (
+        poll.get("failures") and data.error and data.error.name == RollbackFailed.__name__
+    )
+    if good_version_fails and table(poll, "memory").get("left") == 0:
+        ways = "deploy a fix in your usual way"  # no task is left for `stop` or `resume` to replace
     may_be_fix = record is not None and record.ended_by is EndedBy.NOTHING
     ways = poll.get("advice" if managed or may_be_fix else "ifHeld") or ways
-    if poll.get("failures") and data.error and data.error.name == RollbackFailed.__name__:
+    if good_version_fails:
         return ways if ways.startswith(LOOK_OUTSIDE) else f"{LOOK_OUTSIDE}. Then {ways}"
     return ways
 

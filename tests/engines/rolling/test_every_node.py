@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.crash.faults import Fault
 from tests.crash.rolling.judges import OLD
 from tests.engines.rolling.terminal import terminal
 
@@ -73,3 +74,16 @@ def test_the_fix_of_an_unfinished_deployment_brings_all_of_its_edit_to_every_nod
     fixed = DEBUG | {"fix": "yes"}
     at.run(0, f"deploy --yes --replace --task-definition {revision(at, fixed)} --every-node")
     assert labels(at) == [fixed] * 3
+
+
+@pytest.mark.slow
+def test_a_rollback_with_nothing_left_to_undo_advises_what_status_does(at):
+    at.world.deeds.do(Fault("secret", 0, 150))
+    deploy = f"deploy --yes --task-definition {revision(at, DEBUG)} --every-node"
+    said = at.run(1, deploy)
+    assert "to roll it back" not in said
+    assert "Then deploy a fix in your usual way" in said
+    assert "Then deploy a fix in your usual way" in at.json(0, "status")["next"]
+    at.wait(160)
+    at.run(0, deploy)
+    assert labels(at) == [DEBUG] * 3
