@@ -17,6 +17,7 @@ from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.raft import check_healthy, read_observation
 from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.data import table
 from quorumshift.domain.maintenance.plan import DUE, RECENT_SECONDS, DuePlan
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.guard.fitness import (
@@ -24,6 +25,8 @@ from quorumshift.guard.fitness import (
     NETWORK_MODE,
     controller_fix,
     judge,
+    keeps_data,
+    limits_of,
     safer_percentages,
 )
 
@@ -94,6 +97,28 @@ def check_bad_versions(checks: Checklist, expected: Expected, _: Facts, __: Pend
     if not keys.node_bake_seconds:
         seen = "a version that crashes after it has got its vote may have a majority by then"
         checks.warn("bake", seen, "remove deployment.node_bake_seconds = 0")
+
+
+@check("deployment")
+def check_circuit_breaker(
+    checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
+) -> None:
+    """Warn if ECS may roll back an upgrade that has converted a node's volume."""
+    service, definition = facts[read_service].value, facts[read_definition].value
+    if not (service and definition and keeps_data(definition.described)):
+        return
+    settings = Settings.unprovisioned(expected.configuration)
+    one_way = limits_of(settings).one_way
+    converts = settings.irreversible or (one_way and one_way.at_first_start)
+    deployments = table(service.described, "deploymentConfiguration")
+    triggers = (table(deployments, key) for key in ("deploymentCircuitBreaker", "alarms"))
+    rolls_back = any(trigger.get("enable") and trigger.get("rollback") for trigger in triggers)
+    if settings.membership == STATIC and converts and rolls_back:
+        checks.warn(
+            "ECS's rollback",
+            "after a one-way upgrade, ECS may start the old version on a converted volume",
+            "set rollback to false in the service's circuit breaker and deployment alarms",
+        )
 
 
 @query("ecs:ListAccountSettings")

@@ -318,3 +318,19 @@ def test_static_members_in_one_service_do_not_pass_as_managed(file, container, i
     assert ("Raft/membership" in failed(account.doctor(file))) is is_static
     file.write_text(f'{file.read_text()}\n[cluster]\nmembership = "managed"\n')
     assert "Raft/membership" not in account.doctor(file)
+
+
+@pytest.mark.parametrize("trigger", ["deploymentCircuitBreaker", "alarms"])
+def test_doctor_warns_if_ecs_would_undo_a_one_way_upgrade(file, trigger):
+    def warned():
+        return [name for name in account.doctor(file) if "ECS's rollback" in name]
+
+    account = RollingAccount(*NODES)
+    for name, rollback in (("db-2", True), ("db-3", False)):
+        deployments = account.services[name]["deploymentConfiguration"]
+        deployments[trigger] = {"enable": True, "rollback": rollback}
+        deployments[trigger] |= {"alarmNames": []} if trigger == "alarms" else {}
+    account.init(file, "main/db-1,db-2,db-3")
+    assert warned() == []
+    file.write_text(file.read_text().replace("[deployment]", "[deployment]\nirreversible = true"))
+    assert warned() == ["deployment/ECS's rollback (db-2)"]
