@@ -10,8 +10,8 @@ import pytest
 from tests.releases.record import ROOT
 from tests.releases.upgrade_guard import UPDATED
 
-RELEASES = ("45e7a142", "6a49cf22", "10044edb")
-"""0.1.0, 0.2.0 and 0.3.0. The guard came with 0.2.0."""
+RELEASES = ("45e7a142", "6a49cf22", "10044edb", "fe861c22")
+"""0.1.0 to 0.4.0. The guard came with 0.2.0, and its table with 0.4.0."""
 
 
 def upgrade(script, release, folder):
@@ -37,7 +37,7 @@ def test_an_upgrade_under_load_then_a_deployment_and_a_rollback(release, tmp_pat
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
 @pytest.mark.parametrize("release", RELEASES[1:])
-def test_a_guard_keeps_its_hold_when_it_gets_its_table(release, tmp_path):
+def test_a_guard_keeps_its_hold_through_the_upgrade(release, tmp_path):
     """The update that fails before takes the grants from the new functions that still run."""
     _, afterwards = upgrade("upgrade_guard", release, tmp_path).split(UPDATED)
     assert "not authorized" not in afterwards

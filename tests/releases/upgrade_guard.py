@@ -12,6 +12,7 @@ import pytest
 
 from awsstage.cloudformation.provision import ProvisionFailed, provision
 from awsstage.core.quick import import_moto
+from quorumshift.domain.releases import StackRelease
 from quorumshift_rehearsal import ROLLING, run
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.options import Options
@@ -22,7 +23,7 @@ from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.waiting import wait_for
 from tests.rehearsal.stock import LONGEST_SECONDS
-from tests.releases.upgrade import SPEED, Upgrade
+from tests.releases.upgrade import SPEED, Upgrade, version_of
 
 UPDATED = "the stack is updated"
 
@@ -70,11 +71,11 @@ class GuardUpgrade(run.Rehearsal):
         self.program.push(world, repository, "bad", "2", "exit")
         assert self.deploy("bad") is Outcome.FAILED
         held = self.status()["hold"]
-        assert world.client("dynamodb").list_tables()["TableNames"] == []
 
         todays = run.Rehearsal._assembly(self, {})
-        self.fail_without_dynamodb(todays)
-        assert self.status()["hold"] == held
+        if StackRelease(version_of(self._checkout), ()).predates_table:
+            self.fail_without_dynamodb(todays)
+            assert self.status()["hold"] == held
 
         provision(world, todays)
         world.events.say("stage", UPDATED)
