@@ -173,3 +173,22 @@ def test_the_snapshot_of_a_rollback_is_not_outdated():
     state = State.of(record(status=Status.ROLLING_BACK))
     after = advance(state, SnapshotOutdated("r-1"), situation(SHOWN["back"])).state.record
     assert (after.lacks_snapshot, after.snapshot_is_old) == ("", False)
+
+
+@pytest.mark.parametrize(
+    ("first", "unproven", "status"),
+    [
+        ("good2", ("new1",), Status.SUPERSEDED),
+        ("good2", (), Status.ROLLING_BACK),
+        ("good2", ("good2", "new1"), Status.ROLLING_BACK),
+        ("fix2", ("new1",), Status.ROLLING_BACK),
+    ],
+)
+def test_a_service_that_goes_back_shows_a_failure_unless_a_revert_has_begun(
+    first, unproven, status
+):
+    targets = f"{first} new1"
+    running = record(targets, "good0 good0", tried=targets, unproven=unproven, foreign=True)
+    state = State(record=running, good=running.versions)
+    outcome = advance(state, Observed("r-1"), situation(f"good0 > {first} | new1 > good3"))
+    assert outcome.state.record.status is status
