@@ -11,6 +11,7 @@ import pytest
 
 from quorumshift.cli.commands.manual import sections
 from quorumshift.cli.main import main
+from quorumshift.config import load
 from quorumshift.domain.messages import guard
 from tests.adapters.aws.api import refusal
 from tests.cli.test_adoption import run
@@ -19,7 +20,7 @@ from tests.engines.rolling.saving import saving
 from tests.engines.rolling.terminal import Terminal
 from tests.engines.rolling.test_overruling import hang
 from tests.pages.blocks import ROOT, blocks, is_excerpt, shown
-from tests.pages.playground import playground
+from tests.pages.playground import CLUSTER, GUARD, like_the_playground, playground
 from tests.servers.declared.test_nodes import serving
 
 
@@ -70,7 +71,8 @@ def after(*deeds, shape="static", faults=""):
 
 
 def emptied(lines, folder):
-    with saving(folder) as (at, data):
+    with like_the_playground(), saving(folder) as (at, data):
+        data.content = bytes(1500 * 4096 + 32)  # etcd sends whole pages, and their SHA-256
         at.wait(700)
         data.entries = 0
         at.run(4, lines[0])
@@ -143,6 +145,13 @@ def test_the_commands_print_what_the_page_shows(place, tmp_path, monkeypatch):
     lines, excerpts = zip(*shown(BLOCKS[place]), strict=True)
     for excerpt, printed in zip(excerpts, SITUATIONS[place](lines, tmp_path), strict=True):
         assert is_excerpt(excerpt, printed), printed
+
+
+def test_the_examples_have_the_names_that_init_writes_in_the_tutorial(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    after_init([], tmp_path)
+    written = load(tmp_path / "quorumshift.toml")
+    assert (written.service.name, written.names.cluster) == (GUARD, CLUSTER)
 
 
 def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tmp_path):

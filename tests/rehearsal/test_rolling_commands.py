@@ -17,6 +17,7 @@ from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.releases import VERSION
 from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
 from tests.pages.blocks import is_excerpt, shown
+from tests.pages.playground import CLUSTER, GUARD
 from tests.pages.test_output import INSTALLS, LIST
 from tests.rehearsal.action_runner import Runner
 from tests.rehearsal.stage import SharedStage, Stage, Step, cases
@@ -193,7 +194,8 @@ def no_file_is_needed_on_call(stage: Stage) -> None:
     assert (guard["quorum"], guard["healthy"], guard["phase"]) == (True, 3, "idle")
     assert (guard["release"], found["unguarded"]) == (VERSION, [])
     printed = stage.run(0, "list")[0]
-    assert is_excerpt(shown(LIST)[0][1], printed), printed
+    here = {GUARD: "sample", CLUSTER: "sample-cluster"}
+    assert printed.split() == [here.get(word, word) for word in shown(LIST)[0][1].split()]
     by_name = stage.json(0, "status", "--guard", name)["nodes"]
     assert [one["task"] for one in by_name] == [one["task"] for one in voters]
     assert stage.run(0, "status")[1] == "", "the file is what is installed"

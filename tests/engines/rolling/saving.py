@@ -20,12 +20,13 @@ class Data:
     def __init__(self):
         self.entries, self.seconds, self.refuses = 1000, 0, False
         self.files, self.hub = {}, None
+        self.content = b"data"
 
     def snapshot(self, address, seconds):
         if self.refuses:
             raise SnapshotFailed(f"no snapshot was saved: {address} refused it")
         self.hub.sleep(self.seconds)
-        return [b"data"]
+        return [self.content]
 
     def upload(self, name, pieces, age=0):
         size = len(b"".join(pieces))

@@ -19,7 +19,7 @@ from tests.pages.blocks import ROOT
 from tests.sample import SETTINGS
 
 __all__ = ["client", "store"]
-SICK, WELL = "shop: the Raft cluster is not healthy", "shop: the Raft cluster is healthy again"
+SICK, WELL = "node: the Raft cluster is not healthy", "node: the Raft cluster is healthy again"
 
 
 def subscribed(client, topic, attributes):
@@ -42,16 +42,16 @@ def test_the_filters_pass_only_what_is_urgent_and_its_all_clear(client, store):
     topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
     filters = re.findall(r"--attributes '(.+)'", (ROOT / "docs" / "install.md").read_text())
     pages, alarms = (subscribed(client, topic, json.loads(text)) for text in filters)
-    mild = [(SICK, True), (WELL, False), ("shop: started", False), ("shop: rolled back", False)]
+    mild = [(SICK, True), (WELL, False), ("node: started", False), ("node: rolled back", False)]
     worsening = [(SICK, True), (SICK, False), (SICK, True), (WELL, False)]
     for subject, can_wait in mild + worsening:
-        send(Publish(subject, "Text.", can_wait=can_wait), "shop", SnsNotifier(sns, topic), store())
-    for name in (Names("shop").unguarded, "shop-deploy-failed"):
+        send(Publish(subject, "Text.", can_wait=can_wait), "node", SnsNotifier(sns, topic), store())
+    for name in (Names("node").unguarded, "node-deploy-failed"):
         for state in ("ALARM", "OK"):
             body = json.dumps({"AlarmName": name, "NewStateValue": state})
             sns.publish(TopicArn=topic, Subject=f"{state}: {name}", Message=body)
     assert (pages(), open_troubles(store())) == ([SICK, WELL], ())
-    assert alarms() == ["ALARM: shop-unguarded", "OK: shop-unguarded"]
+    assert alarms() == ["ALARM: node-unguarded", "OK: node-unguarded"]
 
 
 def test_the_manual_has_each_event_with_its_severity():

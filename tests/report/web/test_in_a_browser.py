@@ -393,7 +393,7 @@ def test_a_phone_shows_the_guard_the_verdict_and_the_end_of_the_log_on_its_first
     log = f"opening /data/{'x' * 90}\n" * 50 + "panic: no such table"
     page.set_viewport_size({"width": width, "height": 844})
     opened({**story, "tasks": [{**story["tasks"][0], "log": log}] * 3})
-    assert text(page, "where") == "Guard sample · cluster sample-cluster · us-east-1"
+    assert text(page, "where") == "Guard sample · cluster main · us-east-1"
     shown = page.locator("#tasks pre:visible")
     box = shown.bounding_box()
     assert page.locator("#cause").bounding_box()["y"] < box["y"] < 844 - box["height"]

@@ -76,7 +76,7 @@ def report_of_a_crash(folder: Path, options: str = "") -> dict[str, Any]:
 @pytest.mark.parametrize("options", ["", "--share"])
 def test_a_report_names_its_guard_and_does_not_advise_itself(tmp_path: Path, options: str) -> None:
     story = report_of_a_crash(tmp_path, options)
-    assert (story["name"], story["cluster"]) == ("sample", "sample-cluster")
+    assert (story["name"], story["cluster"]) == ("sample", "main")
     assert "Next: Read the task's log, fix the image" in story["cause"]
     assert "quorumshift report" not in json.dumps(story)
 
