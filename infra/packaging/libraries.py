@@ -3,6 +3,9 @@
 The libraries in ``libraries.txt`` are installed for Lambda's Python and processor, on any machine,
 and checked against their hashes. Nothing is compiled, and the same list gives the same files.
 ``libraries.txt`` follows ``uv.lock``, because a wheel does not contain the lock.
+
+etcd's JSON gateway needs no library. h2, protobuf and pg8000 are much smaller than grpcio or
+psycopg.
 """
 
 from __future__ import annotations

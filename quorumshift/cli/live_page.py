@@ -2,6 +2,9 @@
 
 Its URL holds a random token, so that other users and other web pages cannot find it. The browser
 gets updates as server-sent events, and resumes after a lost connection without missing any.
+
+``Host`` and ``Origin`` are checked. A server in the account would need a login, and could fail with
+the deployment.
 """
 
 from __future__ import annotations

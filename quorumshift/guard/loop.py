@@ -2,6 +2,11 @@
 
 A poll, an event, the schedule, the repair loop and the watch differ only in their routine, which
 is a list of pure duties (``decisions.routines``). The loop itself decides nothing.
+
+A duty asks for what it needs, and only then is that read: reading everything first would make each
+run depend on every AWS service. A poll does the steps itself, because most of its time is spent
+waiting for ECS. Several reconcilers may run at once, so they only lock tasks and remove dead
+voters. All other steps need an execution, whose name admits only one.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The checks of the lifecycle hooks, one method for each. A result includes its evidence."""
+"""The checks of the lifecycle hooks, one method for each. A result includes its evidence.
+
+The test listener speaks HTTPS too. The hook connects to the load balancer and verifies the
+certificate for the users' host name, so it finds an expired certificate before they do.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Saves snapshots, and recovers a cluster that has lost its quorum."""
+"""Saves snapshots, and recovers a cluster that has lost its quorum.
+
+Recovery prefers a survivor to a snapshot, which is older. It uses a port on the task, because a new
+revision means empty disks. The function sends the snapshot, so that no task needs access to the
+bucket.
+"""
 
 from __future__ import annotations
 

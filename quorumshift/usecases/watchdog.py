@@ -2,6 +2,9 @@
 
 The watchdog resumes a handover, fails the hook that waits for it, or rolls the deployment back.
 Every step may be repeated.
+
+The watchdog resumes a stopped handover once: half a handover is worse than either end, yet an
+operator must be able to stop it.
 """
 
 from __future__ import annotations

@@ -37,6 +37,10 @@ from tests.pages.workflow import readme
 from tests.sample import EVERY_SPEC, FUNCTIONS_OF
 
 _MARK = "<!-- Written by make golden, from tests/pages/reference.py. -->"
+_COMMON_OPTIONS = ("--output", "--config", "--guard", "--region", "--profile", "--debug")
+_COMMON_CODES = re.compile(r"; (1 the command broke|2 bad usage|130 interrupted)(?=[;.])")
+_CHARACTERS_OF_A_NAME = re.compile(r"up to (100|255) of A-Z")
+"""Of a name in AWS. The error states them to the few who exceed them."""
 _READS = re.compile(r"\w[\w-]*:(BatchGet|Describe|Get|List)")
 
 
@@ -76,27 +80,35 @@ def _option(action: argparse.Action) -> tuple[str, str]:
     choices = "|".join(map(str, action.choices or ()))
     value = "" if action.nargs == 0 else str(action.metavar or choices or action.dest.upper())
     typed = f"{', '.join(action.option_strings)} {value}".strip()
-    return typed, _markdown((action.help or "") % vars(action))
+    does = _markdown((action.help or "") % vars(action))
+    return typed, does.replace("listed below", "listed by `--help`")
 
 
 def commands() -> str:
     """docs/reference/commands.md. An option is explained at the first command that has it."""
-    home: dict[tuple[str, str], str] = {}
+    parsers = command_parsers()
+    common = [_option(parsers["status"]._option_string_actions[name]) for name in _COMMON_OPTIONS]
+    home = dict.fromkeys(common, "common-options")
     exits: dict[str, str] = {}
     parts = []
-    for name, command in command_parsers().items():
+    for name, command in parsers.items():
+        assert command.epilog, f"{name} is not installed; `quorumshift {name}` says why"
         own, shared = [], []
+        has_common = set(common) <= set(map(_option, command._actions))
         for action in command._actions:
             if isinstance(action, argparse._HelpAction) or action.help == argparse.SUPPRESS:
                 continue
             typed, does = option = _option(action)
             if home.setdefault(option, name) == name:
                 own.append(f"- `{typed}`: {does}")
-            else:
+            elif not (has_common and option in common):
                 shared.append(f"[`{typed.split()[0].rstrip(',')}`](#{home[option]})")
+        if has_common:
+            shared.append("[common options](#common-options)")
         also = f"{'Also' if own else 'Takes'} {', '.join(shared)}." if shared else ""
-        # The paragraphs before the last list the rehearsal's faults, which have a page.
+        # The paragraphs before the last list the rehearsal's faults, which only --help shows.
         codes = _markdown((command.epilog or "").rpartition("\n\n")[2])
+        codes = _COMMON_CODES.sub("", codes)
         first = exits.setdefault(codes, name)
         codes = codes[:1].upper() + codes[1:] if first == name else f"Exit codes as for `{first}`."
         parts += [f"## {name}", _markdown(command.description or ""), "\n".join(own)]
@@ -110,8 +122,11 @@ def commands() -> str:
         "`quorumshift --version` prints the version. `--output json` prints one document, which "
         "[`schema`](#schema) describes. A command that breaks prints none, so test its exit code "
         "first.",
-        "The `ending` in a deployment's JSON decides the exit code:",
+        "A command exits with 1 if it breaks, 2 after bad usage, and 130 if it is interrupted. Its "
+        "section has the other codes. The `ending` in a deployment's JSON decides the exit code:",
         "\n".join(f"- {code:d}: {_codes(same)}" for code, same in endings),
+        "## Common options",
+        "\n".join(f"- `{typed}`: {does}" for typed, does in common),
         *parts,
     )
 
@@ -142,6 +157,8 @@ def _default(field: dataclasses.Field[Any]) -> str:
 
 
 def _allowed(rule: KeyRule) -> str:
+    if _CHARACTERS_OF_A_NAME.match(rule.allowed or ""):
+        return ""
     if rule.allowed:
         return _markdown(
             re.sub(r"[,;] or empty$| as AWS writes it| in Secrets Manager", "", rule.allowed)
@@ -195,9 +212,8 @@ def configuration() -> str:
         parts += [f"## {heading}", about[:1].upper() + about[1:], "\n".join(_keys(table, kind))]
     return _page(
         "Configuration",
-        "`quorumshift.toml` describes one service. The stacks, the functions and the rehearsal all "
-        "read it. A mistake is reported with file, line and what is allowed, before anything is "
-        "touched. Each key has its default and its allowed values in parentheses; a key without "
+        "`quorumshift.toml` describes one service. "
+        "Each key has its default and its allowed values in parentheses; a key without "
         "a default is an empty string. For a list or a table, the allowed values are those of each "
         "item. `<name>` is `service.name`. Secrets are in Secrets Manager.",
         "Spaces around a value and the case of a fixed word do not matter; the container's "
@@ -222,6 +238,8 @@ def _actions(actions: Iterable[str]) -> str:
 
 
 def _needs(needs: callers.Needs) -> str:
+    if needs.note.endswith("prints the whole policy."):
+        return needs.note
     includes = f"those of {_codes(needs.includes)}; " if needs.includes else ""
     return f"{includes}{_actions(needs.each())}. {needs.note}".strip()
 

@@ -1,4 +1,4 @@
-"""What the manual says of the embedded AWS: its tests, its sources and its settings."""
+"""What the pages say of the embedded AWS: its tests, its sources and its settings."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from awsstage.ecs.uncertain import Uncertain
 from quorumshift.probe.questions import QUESTIONS
 from tests.pages.blocks import ROOT
 
-PAGE = (ROOT / "docs" / "internals" / "testing.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "packages" / "awsstage" / "README.md").read_text(encoding="utf-8")
 TESTS = ROOT / "packages" / "awsstage" / "awsstage_tests"
 
 
@@ -23,13 +23,8 @@ def test_every_test_that_it_names_is_there() -> None:
     assert not gone
 
 
-def test_every_setting_is_named_and_those_with_a_probe_have_a_row() -> None:
-    page = (ROOT / "docs" / "reference" / "rehearsal.md").read_text(encoding="utf-8")
-    section = page.partition("\n## Undocumented behaviour of ECS\n")[2]
-    defaults = {name: str(value).lower() for name, value in vars(Uncertain()).items()}
-    assert set(re.findall(r"`(\w+)`", section)) == set(defaults)
-    rows = re.findall(r"^\| `(\w+)` \|.*\| ([\w-]+),", section, re.M)
-    assert dict(rows) == {name: defaults[name] for name in QUESTIONS}
+def test_each_name_that_probe_lists_is_a_setting_of_the_rehearsal() -> None:
+    assert set(QUESTIONS) <= set(vars(Uncertain()))
 
 
 def test_every_source_has_an_address() -> None:

@@ -14,9 +14,7 @@ from quorumshift_rehearsal.faults.moments import Moment, Phase, read_moment
 from quorumshift_rehearsal.faults.table import FAULTS, Action, Fault, parse_fault, table
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.samples import ETCD, ROOT
-
-PAGE = ROOT / "docs" / "reference" / "rehearsal.md"
+from quorumshift_rehearsal.samples import ETCD
 
 
 @pytest.mark.parametrize(
@@ -149,14 +147,6 @@ def test_what_nobody_wrote_down_has_no_end(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setitem(FAULTS, "new", Fault("new", "something new", Action.STOP))
     with pytest.raises(KeyError):
         expected("new")
-
-
-@pytest.mark.parametrize("name", FAULTS)
-def test_the_page_tells_the_same_end(name: str) -> None:
-    section = PAGE.read_text().partition("\n## Faults\n")[2].partition("\n## ")[0]
-    rows = [line.split("|") for line in section.splitlines() if line.startswith("| `")]
-    (told,) = (row[3] for row in rows if f"`{name}`" in row[1])
-    assert told.split()[0].strip(",;") == expected(name)[0]
 
 
 def test_the_help_names_every_fault_and_its_moment() -> None:

@@ -87,14 +87,3 @@ def is_as_kept(name: str, page: str) -> None:
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         (RECORDED / name).write_text(page)
     assert page == (RECORDED / name).read_text()
-
-
-def stands_in_the_docs(name: str, page: str) -> None:
-    """The same, and docs/reference/operations.md shows it."""
-    is_as_kept(name, page)
-    docs = Path(__file__).parents[2] / "docs" / "reference" / "operations.md"
-    start = f"<!-- generated: tests/testdata/executions/{name} -->\n```text\n"
-    if os.environ.get("QUORUMSHIFT_REGENERATE"):
-        before, rest = docs.read_text().split(start, 1)
-        docs.write_text(f"{before}{start}{page}" + rest[rest.index("```\n") :])
-    assert f"{start}{page}```\n" in docs.read_text()

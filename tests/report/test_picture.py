@@ -14,7 +14,7 @@ from quorumshift.domain.deployment.approval import asking_for_handover
 from quorumshift.report.picture import Drawn, Picture, Scene, scene
 from quorumshift.report.terminal import can_draw, canvas
 from quorumshift.report.timeline import Timeline
-from tests.report.recorded import Told, replayed, stands_in_the_docs
+from tests.report.recorded import Told, is_as_kept, replayed
 
 
 def seen(told: Told) -> Scene:
@@ -94,9 +94,9 @@ def test_while_the_votes_move() -> None:
     assert "green    1 voter: 127.71.2.16" in text
 
 
-def test_the_picture_in_the_docs_is_what_the_command_draws() -> None:
+def test_the_reviewed_picture_is_what_the_command_draws() -> None:
     told = replayed("deployed", "WaitForDeployment", times=17)
-    stands_in_the_docs("picture.txt", drawn(seen(told), height=22))
+    is_as_kept("picture.txt", drawn(seen(told), height=22))
 
 
 def test_while_it_is_rolled_back_who_votes_is_as_the_rollback_sees_it() -> None:

@@ -5,6 +5,9 @@ judges what has arrived by then. The votes move only after a pass with all users
 missing data never passes.
 
 A condition has Python's syntax, so Python's parser reads it. Nothing is ever executed.
+
+An alarm could not do this: it does not know which target group is green, and passes for ever on a
+misspelt metric.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 A deployment waits for an approval inside a hook. The request and the operator's decision are stored
 in the deployment's evidence.
+
+The engines' own pauses belong to the group or service, so they would also hold a rollback at night.
+A message has no link that approves: that would need a public endpoint, and a token that every
+reader has.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ Guide, "Service quotas", Standard workflows). No ``Catch`` runs then, and nobody
 deployment any more. So the budget covers the worst case: a build, a deployment and a rollback that
 each last until their deadline, with every retry used and as many failed polls as the state machine
 allows.
+
+A chain of executions would avoid the limit, but burden every reader of the history.
 """
 
 from __future__ import annotations

@@ -3,6 +3,10 @@ members, and whether anything has moved.
 
 A step is done when an observation shows it, whatever the reply was. A step that is not done is a
 *refusal*, with the reason if there was one.
+
+A reverse handover leaves out a refused step, but only while the same nodes vote: after one change
+it may be the only right step. There is no list of known refusals, because the next server words
+them differently.
 """
 
 from __future__ import annotations

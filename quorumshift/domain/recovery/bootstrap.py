@@ -13,6 +13,9 @@ without the operator.
 
 A node is named by its address and by an id that its process made up. So a task that gets a used
 address is not a bootstrap node.
+
+Tasks cannot elect the first voters: each sees another part of Cloud Map, and after a total loss new
+tasks look just like the first ones.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ creates the service, too. That is why the service is in the deployment stack, af
 
 The template names the task definition by its family, and nothing here depends on which revision or
 which target group serves. So an update that changes nothing of the service starts no deployment.
+
+A deployment, not a stack, gives an existing service to ECS. If CloudFormation changed the
+controller and a hook failed, it would try to change it back, which ECS refuses.
 """
 
 from __future__ import annotations

@@ -10,6 +10,9 @@ others             a journal each: the cluster's identity, AWS's notices, what w
 What an operator may want to read later is also written to the evidence log, as far as that
 answers. The commands of releases up to 0.3.0 read it there. A guard of such a release has no table;
 see ``older_store``.
+
+The log is only the audit trail: it shows a line late, and AWS pages it by time, so an old line
+takes hundreds of calls.
 """
 
 from __future__ import annotations

@@ -11,9 +11,8 @@ from quorumshift_rehearsal.between.course import without_deployment
 from quorumshift_rehearsal.between.picture import End, Picture, Task
 from quorumshift_rehearsal.between.scenarios import SCENARIOS, parse_scenario, table
 from quorumshift_rehearsal.options import Options
-from quorumshift_rehearsal.samples import ETCD, ROOT, SNAKETRON, Sample
+from quorumshift_rehearsal.samples import ETCD, SNAKETRON, Sample
 
-PAGE = ROOT / "docs" / "reference" / "rehearsal.md"
 ZONES = "abc"
 
 
@@ -73,12 +72,6 @@ def test_seven_voters_are_spread_over_three_zones() -> None:
 def test_a_scenario_that_is_not_there_is_answered_in_a_line() -> None:
     with pytest.raises(ValueError, match=r"did you mean scale-in\? choose one of scale-in, "):
         parse_scenario("scalein")
-
-
-def test_the_page_has_every_scenario() -> None:
-    section = PAGE.read_text().partition("\n## Between deployments\n")[2].partition("\n## ")[0]
-    cells = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
-    assert {name.strip(" `") for cell in cells for name in cell.split(",")} == set(SCENARIOS)
 
 
 def test_the_help_names_every_scenario() -> None:

@@ -1,6 +1,6 @@
 """What can happen to a service between two deployments, and how each must end: as data.
 
-``triggers.py`` does it, docs/reference/rehearsal.md documents it, and
+``triggers.py`` does it, ``rehearse --help`` lists it, and
 ``make bench ARGS='--only between'`` compares it with what comes of each.
 """
 

@@ -1,7 +1,6 @@
 """Every fault at every moment, and how each should end: as data, for tests and benchmarks.
 
-``docs/reference/rehearsal.md`` documents it, and ``make bench ARGS='--only faults'`` compares it
-with what comes of each.
+``make bench ARGS='--only faults'`` compares it with what comes of each.
 """
 
 from __future__ import annotations

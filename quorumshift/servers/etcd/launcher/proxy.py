@@ -8,6 +8,9 @@ of a connection say what it is:
   if that votes, where ``defrag`` and ``endpoint status`` belong, and else to the leader. It gets a
   GOAWAY when that choice changes: its client then sends new calls over a new connection.
 - A TLS connection goes the same way, unread, so etcd itself checks the client's certificate.
+
+JSON goes to the leader because a follower silently loses a write when leadership moves. etcd's own
+``grpc-proxy`` has no JSON API.
 """
 
 from __future__ import annotations
