@@ -331,7 +331,7 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
     "AWS::Events::Rule": (frozenset({"Description", "EventPattern"}), _change_rule),
     "AWS::Scheduler::Schedule": (frozenset({"Description"}), _change_schedule),
     "AWS::SQS::QueuePolicy": (frozenset({"PolicyDocument"}), _change_queue_policy),
-    "AWS::CloudWatch::Alarm": (frozenset({"AlarmDescription"}), _change_alarm),
+    "AWS::CloudWatch::Alarm": (frozenset({"AlarmDescription", "OKActions"}), _change_alarm),
     "AWS::CloudWatch::Dashboard": (frozenset({"DashboardBody"}), _change_dashboard),
     _LISTENER: (
         frozenset({"Certificates", "DefaultActions", "Port", "Protocol", "SslPolicy", "Tags"}),
