@@ -205,7 +205,7 @@ def actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
     head = ("time (UTC)", "action", "node", "by", "why")
     lines, *rows = stacked([head, *map(_action_row, actions)], width)
     for row, action in zip(rows, actions, strict=True):
-        lines += row
+        lines += filter(None, row)
         if action.result != "ok":
             lines += folded("  ", f"FAILED: {action.detail}".rstrip(": "), width)
     return "\n".join(lines)
@@ -215,7 +215,8 @@ def _action_row(action: LoggedAction) -> tuple[str, ...]:
     at = f"{datetime.fromtimestamp(action.at, UTC):%Y-%m-%d %H:%M:%S}"
     return (
         at,
-        *(one_line(text) or "-" for text in (action.action, action.node, action.by, action.why)),
+        *(one_line(text) or "-" for text in (action.action, action.node, action.by)),
+        one_line(action.why),
     )
 
 
