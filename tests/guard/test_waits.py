@@ -7,6 +7,7 @@ from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.rules import Due, DueNode, Rule
 from quorumshift.guard.decisions import waits
 from quorumshift.guard.decisions.verdict import new_nodes
+from quorumshift.guard.model.memory import Memory
 from tests.guard.observations import DOWN, LEARNS, OUTSIDE, observation, says
 from tests.guard.situations import record
 from tests.guard.test_verdict import MIXED, UNKNOWN, poll
@@ -85,3 +86,22 @@ DELAYS = {
 @pytest.mark.parametrize(("text", "last", "keys", "counts"), DELAYS.values(), ids=DELAYS)
 def test_a_delay_counts_only_if_the_new_task_may_be_why(text, last, keys, counts):
     assert awaits(text, last, **keys) is counts
+
+
+@pytest.mark.parametrize(
+    ("interrupted", "has_waited"),
+    [
+        ((), True),
+        ((500,), True),
+        ((500, 529), True),
+        ((500, 530), False),
+        ((500, 700), True),
+        ((100,), False),
+        ((1000,), False),
+    ],
+)
+def test_only_a_lasting_interruption_restarts_the_wait_for_a_version(interrupted, has_waited):
+    memory = Memory(0.0)
+    for now in sorted({100, 600, 1000, *interrupted}):
+        memory = waits.remember_wait(memory, now, awaits=now not in interrupted)
+    assert waits.has_waited(memory, 1000, 900) is has_waited

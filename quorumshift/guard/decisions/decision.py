@@ -260,9 +260,9 @@ class _Decider:
 
     def _remember_wait_for_version(self, record: Record) -> None:
         """Note since when the deployment waits for its own version."""
-        since = self.poll.memory.awaited_since
         awaits = self._awaits_version(record)
-        self._remember(awaited_since=(since or self.now) if awaits else None)
+        memory = waits.remember_wait(self.poll.memory, self.now, awaits=awaits)
+        self.poll = replace(self.poll, memory=memory)
 
     def _remember_inherited_tasks(self) -> None:
         """Note the tasks that run at the first observation."""

@@ -27,7 +27,7 @@ from quorumshift.guard.decisions.advice import outage_of
 from quorumshift.guard.decisions.copies import current
 from quorumshift.guard.decisions.outage import Outage, is_echo
 from quorumshift.guard.decisions.rules import row_of
-from quorumshift.guard.decisions.waits import counts_against, shares_trouble
+from quorumshift.guard.decisions.waits import counts_against, has_waited, shares_trouble
 from quorumshift.guard.model.memory import Loading, Memory, Poll, Steady, Trouble
 from quorumshift.guard.model.observation import Limits, Observation
 from quorumshift.guard.model.record import LAG_SECONDS, Record
@@ -455,8 +455,7 @@ def _fault_if_late(
     excused = _awaits_end_of_outage(poll, observation, record, limits) or is_loading(
         poll.memory, observation.at
     )
-    since = poll.memory.awaited_since
-    is_own = since is not None and observation.at - since >= limits.node_seconds
+    is_own = has_waited(poll.memory, observation.at, limits.node_seconds)
     if is_own and is_late(poll.memory, observation.at, limits) and not excused:
         facts = observation.facts
         none_answers = not any(node.report for node in facts.observation.nodes)

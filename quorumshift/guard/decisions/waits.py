@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from quorumshift.domain.cluster.observation import Node, RaftRole
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.model.memory import Poll
+from quorumshift.guard.decisions.outage import LASTING_SECONDS
+from quorumshift.guard.model.memory import Memory, Poll
 from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.record import Record
 from quorumshift.guard.model.services import SETUP
@@ -97,6 +98,23 @@ def awaits_version(
         for node in unwell
         if not shares_trouble(node, observation, new)
     )
+
+
+def remember_wait(memory: Memory, now: float, *, awaits: bool) -> Memory:
+    """Add whether the deployment waits for its version. A short interruption does not restart that
+    wait, or an old node that lags now and then would keep a bad version for good."""
+    if awaits:
+        return memory.with_fields(awaited_since=memory.awaited_since or now, unawaited_since=None)
+    since = memory.unawaited_since or now
+    if memory.awaited_since is None or now - since >= LASTING_SECONDS:
+        return memory.with_fields(awaited_since=None, unawaited_since=None)
+    return memory.with_fields(unawaited_since=since)
+
+
+def has_waited(memory: Memory, now: float, seconds: float) -> bool:
+    """Whether the deployment waits for its version now, and has for so long."""
+    since = memory.awaited_since
+    return since is not None and memory.unawaited_since is None and now - since >= seconds
 
 
 def _may_join(node: Node, poll: Poll, observation: Observation) -> bool:

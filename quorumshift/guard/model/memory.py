@@ -181,6 +181,8 @@ class Memory:
     loading: Loading | None = None
     awaited_since: float | None = None
     """Since when it waits for its own version; see ``waits``."""
+    unawaited_since: float | None = None
+    """Since when that wait is interrupted."""
     hung: tuple[str, ...] = ()
     """The suspect tasks that have stopped answering, and have not come back."""
     leader: str = ""

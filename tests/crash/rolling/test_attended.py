@@ -148,6 +148,7 @@ def test_each_function_may_stop_the_hung_task_that_a_rollback_takes_back(aborted
         ("pool,declared,outside,lone", "breaker@0 idle@0 secret@330.1+1200 notice@0 pace@0+180"),
         ("static,outside,one-way", "hang@0#2 bad:joins@53.6 breaker@0"),
         ("static,outside,tagged,anew", "replace@345.4#4 stop:deploy@345.6#3"),
+        ("static,declared,outside,lone", "flaky@0#1 bad:joins@0"),
         ("static,declared,outside", "cut@0#3 flaky@0#63033 chain@0+5 pace@0+60"),
         ("pool,declared,outside,wide", "cut@56.2#1 flaky@0#60313 silenced@399.1+120#1"),
         ("static,outside,one-way", "cut@0#2 bad:voter@0+280"),
