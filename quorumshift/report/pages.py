@@ -35,7 +35,7 @@ from quorumshift.report.reading import (
 )
 from quorumshift.report.record import clock, head, what
 from quorumshift.report.tables import stacked
-from quorumshift.report.wrapping import WIDTH, folded
+from quorumshift.report.wrapping import WIDTH, folded, length
 
 _HEADS = {
     Decision.PROCEED: "Healthy",
@@ -205,7 +205,9 @@ def actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
     head = ("time (UTC)", "action", "node", "by", "why")
     lines, *rows = stacked([head, *map(_action_row, actions)], width)
     for row, action in zip(rows, actions, strict=True):
-        lines += filter(None, row)
+        lines += row[:-1]
+        is_too_wide = length(row[-1]) > width
+        lines += folded("  ", action.why, width) if is_too_wide else filter(None, row[-1:])
         if action.result != "ok":
             lines += folded("  ", f"FAILED: {action.detail}".rstrip(": "), width)
     return "\n".join(lines)
