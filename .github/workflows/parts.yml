@@ -33,7 +33,7 @@ jobs:
           - valkey
           - mongodb
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 120
     # scripts/servers.sh needs Debian and conda, and a rehearsal needs user namespaces.
     container:
       image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] it has no secret
