@@ -96,7 +96,7 @@ def test_a_page_in_between_is_waited_out(
 def test_where_nothing_else_comes_it_is_not_said_that_nothing_was_started(
     runner: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(action, "PATIENCE", 1)
+    monkeypatch.setattr("quorumshift.cli.action.aws_cli.PATIENCE", 1)
     with serving(lambda *_: PAGE) as url:
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         assert action.main() == ExitCode.BROKEN

@@ -453,7 +453,7 @@ def test_a_deployment_that_ends_while_its_last_old_task_still_stops_is_found(mon
 
 @pytest.mark.slow
 def test_a_call_that_a_role_lacks_is_denied_and_found(monkeypatch):
-    granted = roles._granted(True, False)
+    granted = roles._granted(True, False, False)
     monkeypatch.setitem(granted, "NotifyStarted", granted["NotifyStarted"] - {"sns:Publish"})
     world = RollingWorld(engine="rolling:static,outside,unbaked")
     assert world.run().kinds == ("denied",)
