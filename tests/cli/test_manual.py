@@ -6,8 +6,12 @@ from quorumshift.cli.commands.manual import MOVED, pages, sections
 from quorumshift.cli.main import main
 from tests.pages.blocks import ROOT
 
-RELEASED = [line.split() for line in (ROOT / "tests/releases/manual.txt").read_text().splitlines()]
-"""Each page that the command has printed, followed by its anchors."""
+RELEASED = {
+    f"{file.parent.name}/{line.split()[0]}": line.split()
+    for file in sorted(ROOT.glob("tests/releases/*/manual.txt"))
+    for line in file.read_text().splitlines()
+}
+"""Each page that a release's command has printed, followed by its anchors."""
 
 
 def test_without_a_page_it_lists_them(capsys):
@@ -19,7 +23,7 @@ def test_every_page_has_a_name_of_its_own():
     assert sorted(pages().values()) == sorted((ROOT / "docs").rglob("*.md"))
 
 
-@pytest.mark.parametrize("names", RELEASED, ids=lambda names: names[0])
+@pytest.mark.parametrize("names", RELEASED.values(), ids=RELEASED)
 def test_every_released_name_prints_its_text(names, capsys):
     page, *anchors = names
     for name in (page, f"docs/{page}.md", *(f"docs/{page}.md#{anchor}" for anchor in anchors)):

@@ -6,7 +6,8 @@ Run it once, when the release is made. Never edit a record to make a test pass: 
 
 ``interface.txt`` has a line for each subject, with one word for each promise. A later release must
 have all of these words. ``stored.json.xz`` has the state machines, the events that their functions
-got in simulated deployments, and an answer of ``Observe``.
+got in simulated deployments, an answer of ``Observe``, and what a guard wrote to its table.
+``manual.txt`` has each page with its anchors. Add a file by hand for new keys that no example sets.
 """
 
 from __future__ import annotations
@@ -25,6 +26,8 @@ from unittest import mock
 import yaml
 
 import quorumshift.config
+from quorumshift import starter
+from quorumshift.cli.commands import manual
 from quorumshift.cli.documents import DOCUMENTS, schema
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.main import parser
@@ -35,6 +38,8 @@ from quorumshift.domain.request.request import KEYS
 from quorumshift_rehearsal.faults.table import FAULTS
 from tests.crash import functions, machines
 from tests.crash.faults import read
+from tests.crash.rolling.world import KINDS, RollingWorld
+from tests.crash.tables import Tables
 from tests.crash.world import World
 from workflows.rendered import VARIANTS
 
@@ -42,6 +47,14 @@ Promises = Iterator[tuple[str, str]]
 ROOT = Path(quorumshift.config.__file__).parents[2]
 RUNS = {"build@0": "Deployed", "alarm@80+600": "RolledBack"}
 """Faults of the crash matrix → how the execution ends. Together they call most functions."""
+GUARDED_RUNS = {
+    "checks@0 save@0 retire@900+86400": "rolling:static",
+    "bad:voter@0+20 update@600": "rolling:static,outside",
+    "bad:crashes@0 revert@3000": "rolling:static,outside,hold",
+}
+"""Faults → the engine: a good version and a retirement, a rollback, and a hold."""
+PRESET = "valkey"
+"""A declared server that has the newest keys."""
 EVENTS_OF_A_FUNCTION = 2
 """The second one has what the first has added to the state."""
 
@@ -146,6 +159,34 @@ def stored() -> dict[str, Any]:
     return {"machines": definitions, "events": events, "observe": answers[0]}
 
 
+def table_writes() -> list[tuple[str, Any]]:
+    """Each item that a simulated guard writes, with its value."""
+    with mock.patch.object(Tables, "_put", autospec=True, side_effect=Tables._put) as put:
+        for faults, engine in GUARDED_RUNS.items():
+            RollingWorld(read(faults, KINDS), engine=engine).run()
+    items = (call.kwargs["Item"] for call in put.call_args_list)
+    return [(item["id"]["S"], json.loads(item["value"]["S"])) for item in items]
+
+
+def manual_names() -> str:
+    """A line for each page: its name, and its anchors."""
+    return "".join(
+        " ".join((name, *manual.sections(file.read_text(encoding="utf-8")))) + "\n"
+        for name, file in sorted(manual.pages().items())
+    )
+
+
+def configurations() -> dict[str, str]:
+    """Name → text of the shipped files, and of two that ``init`` writes for a guard."""
+    examples = ROOT.glob("examples/*/quorumshift.toml")
+    return {
+        **{file.parent.name: file.read_text() for file in examples},
+        "snaketron": (ROOT / "quorumshift.toml").read_text(),
+        "rolling": starter.files("etcd", "sample", "rolling")[starter.CONFIGURATION].decode(),
+        "declared": starter.files(PRESET, "sample")[starter.CONFIGURATION].decode(),
+    }
+
+
 def as_text(promises: dict[str, set[str]]) -> str:
     """Subjects with the same promises share a line."""
     subjects = defaultdict(list)
@@ -170,10 +211,11 @@ def main(folder: Path) -> None:
     outputs = merged(assembly(sample, {}, print))["Outputs"]
     promises = {**interface(), "outputs": set(outputs)}
     (folder / "interface.txt").write_text(as_text(promises))
-    (folder / "stored.json.xz").write_bytes(lzma.compress(json.dumps(stored()).encode()))
-    for file in (ROOT / "quorumshift.toml", *ROOT.glob("examples/*/quorumshift.toml")):
-        lines = (line for line in file.read_text().splitlines() if line and line[0] != "#")
-        name = "snaketron" if file.parent == ROOT else file.parent.name
+    (folder / "manual.txt").write_text(manual_names())
+    data = {**stored(), "table": table_writes()}
+    (folder / "stored.json.xz").write_bytes(lzma.compress(json.dumps(data).encode()))
+    for name, text in configurations().items():
+        lines = (line for line in text.splitlines() if line and line[0] != "#")
         (folder / f"{name}.toml").write_text("".join(f"{line}\n" for line in lines))
 
 

@@ -6,6 +6,8 @@ import io
 import json
 import lzma
 import tomllib
+from collections.abc import Mapping
+from dataclasses import is_dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -16,16 +18,22 @@ from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.cli.preview import fitted
 from quorumshift.config import Deployment, load
 from quorumshift.domain.cluster.health import limited_nodes
+from quorumshift.domain.data import stored_fields, to_json
 from quorumshift.domain.deployment.marks import Mark, read_mark
+from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.handover.lock_record import LockRecord, read_lock_record
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.request.request import KEYS
+from quorumshift.guard.aws.store import Store
+from quorumshift.guard.model.journals import Journal
 from quorumshift.names import Names
+from quorumshift.ports.system import Item
 from quorumshift_rehearsal.faults.table import parse_fault
 from tests.crash import functions, machines
 from tests.crash.faults import read
 from tests.crash.world import FIRST, World
+from tests.guard.test_state import leaves
 from tests.releases import record
 from tests.releases.record import ROOT
 
@@ -104,6 +112,44 @@ def test_its_files_load_with_every_value(file):
 )
 def test_marks_and_tags_keep_their_meaning(reader, text, means):
     assert reader(text) == means
+
+
+def opened(key, value):
+    """Return what today's store reads of an item."""
+    table = SimpleNamespace(get=lambda _: Item(json.dumps(value), 1))
+    store = Store(table, None, "guard", None)
+    match key.split("/"):
+        case ["state"]:
+            return replace(store.load(), serial=value["serial"])
+        case ["record", deployment]:
+            return store.archived(deployment)
+        case ["evidence", _]:
+            journal = store.journal(HookResult, key)
+        case ["notices"]:
+            journal = store.notices
+        case _:
+            journal = store.named(Journal(key))
+    return tuple(journal.newest_first())
+
+
+@pytest.mark.parametrize("release", [one for one in sorted(RECORDS) if "table" in stored(one)])
+def test_each_item_of_its_guards_table_is_read_whole(release):
+    for key, value in stored(release)["table"]:
+        found = opened(key, value)
+        assert leaves(to_json(found)).items() >= leaves(value).items(), key
+        assert list(unknown_keys(found)) == [], key
+
+
+def unknown_keys(value):
+    """The store writes these back, so the comparison alone would miss a renamed field."""
+    yield from getattr(value, "unknown_keys", ())
+    if is_dataclass(value):
+        value = [getattr(value, field.name) for field in stored_fields(value)]
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    if isinstance(value, list | tuple):
+        for part in value:
+            yield from unknown_keys(part)
 
 
 def look_at(answer):
