@@ -10,6 +10,7 @@ from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
 from quorumshift.guard.decisions import reminders
 from quorumshift.guard.decisions.advice import (
+    WITHOUT_SNAPSHOT,
     is_down,
     next_step,
     on_hold,
@@ -150,6 +151,20 @@ def test_new_tasks_get_four_minutes_before_a_fix_is_advised(began, unlock, fix):
     known, keys = three(began=began), {**SAID, "n1": STARTS}
     found = advice("new1 | new1 | new1", known, state={"unlock": unlock}, **keys)
     assert (found.startswith("read the logs of s1 and s2"), "deploy a fix" in found) == (True, fix)
+
+
+@pytest.mark.parametrize(
+    ("text", "changes", "waits"),
+    [
+        (BEGUN, {}, True),
+        (ONE, {}, True),
+        (BEGUN, {"snapshot_is_old": True}, False),
+        ("new1 | new1 | new1", {}, False),
+    ],
+)
+def test_a_failed_snapshot_is_advised_on_only_while_a_node_waits_for_it(text, changes, waits):
+    found = advice(text, three(lacks_snapshot="no leader", **changes))
+    assert found == (WITHOUT_SNAPSHOT if waits else "")
 
 
 def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():

@@ -68,6 +68,7 @@ def next_step(observation: Observation, limits: Limits) -> str:
         and record.lacks_snapshot
         and not record.snapshot_is_old
         and record.status is Status.RUNNING
+        and any(service.outdated for service in observation.tasks)
     ):
         return WITHOUT_SNAPSHOT
     return (
