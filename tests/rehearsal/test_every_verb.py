@@ -30,6 +30,8 @@ from quorumshift.cli.action.aws_cli import History
 from quorumshift.cli.live_page import WebView
 from quorumshift.cli.main import main, parser
 from quorumshift.cli.service import Service
+from quorumshift.domain.deployment.approval import PAUSES
+from quorumshift.domain.messages.notice import answers_to
 from quorumshift.report.forecast import NEW_IMAGE
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.used_actions import FILE
@@ -449,9 +451,10 @@ def a_person_says(stage: Stage, verb: str, reason: str) -> None:
     assert f"{deployment['id']} is under way, not d-NONE" in said
     who, comment = reason.split(" by ")[1].split(": ")
     where = ("--region", REGION, "--profile", "stage", "--debug")
-    words = [verb, "--config", str(stage.described), deployment["id"], "--comment", comment]
-    words += ["--at", "before-traffic"]
+    advised = answers_to(deployment["id"], PAUSES["before-traffic"], "", "")[verb == "reject"]
+    words = [verb, "--config", str(stage.described), "--comment", comment]
     words += ["--initiator", who, "--output", "json", *where]
+    words += advised.line.removeprefix(f"quorumshift {verb} ").split()
     stage.note(words)
     assert main(words) == 0
     answered = {"deployment": deployment["id"], "approved": verb == "approve", "reason": reason}
