@@ -28,7 +28,8 @@ def opened(told: Path) -> Iterator[Page]:
         page.route("**/events*", lambda route: held.append(route), times=1)
         page.goto(until(lambda: re.search(r"page.*(http://\S+)\n", told.read_text()), 300)[1])
         page.evaluate(WRITE_DOWN)
-        until(lambda: page.title() and held)[0].abort()  # Playwright only works when it is called
+        # Playwright runs a route's handler only during a call.
+        until(lambda: page.evaluate("true") and held)[0].abort()
         yield page
         lost, back, *_ = page.evaluate("told")
         assert "The page shows what was known before" in lost

@@ -188,6 +188,17 @@ WRITE_DOWN = """() => {
 """What the page says about its connection, from now on."""
 
 
+def test_a_page_that_is_opened_before_the_first_update(page: Page) -> None:
+    """It has a title: without one, the tab shows the address, which is the page's password."""
+    first = next(iter(replayed()))
+    with contextlib.closing(LivePage(lambda action: action)) as live:
+        page.goto(live.url)
+        assert (page.title(), text(page, "says")) == ("Deployment", "It begins")
+        live.tell(first)
+        shows(page, "about", first["execution"])
+        assert first["execution"] in page.title()
+
+
 def test_when_the_command_has_ended(page: Page) -> None:
     """What was seen stays, without its buttons, and the page says how to stop the deployment."""
     live, told = LivePage(lambda action: action), list(replayed())

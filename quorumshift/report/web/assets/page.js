@@ -91,7 +91,8 @@ function render() {
   if (follows) shownAt = end();
   const frame = frameAt(shownAt + 0.01);
   const last = follows && isOver();
-  document.title = dotted(story.name, follows ? story.title : clock(shownAt - story.began), story.execution);
+  // Never empty: the tab would show the address, which is the password of a live page.
+  document.title = dotted(story.name, follows ? story.title : clock(shownAt - story.began), story.execution) || "Deployment";
   show("title", last ? "" : story.title);
   show("clock", isOver() ? `took ${clock(length())}` : `for ${clock(length())}`);
   show("about", story.execution);
