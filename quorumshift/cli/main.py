@@ -6,6 +6,7 @@ Only what the chosen command needs is imported, so that ``--help`` answers at on
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from collections.abc import Iterable, Sequence
 from importlib import import_module
@@ -107,6 +108,8 @@ _WEAKENING = frozenset(
 )
 """Options that switch a safeguard off. They are never suggested: a guess is pasted unread."""
 _ALL = "`quorumshift --help` lists all commands"
+_ECS_DEPLOYMENT_ID = re.compile(r"(?=.*[A-Z])[\w-]{21}")
+"""It may begin with a hyphen. No option has a capital letter."""
 
 
 class Parser(argparse.ArgumentParser):
@@ -114,6 +117,12 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         self.exit(ExitCode.USAGE, fitted(one_line(f"{self.prog}: {message}"), sys.stderr) + "\n")
+
+    def _parse_optional(self, arg_string: str) -> Any:
+        """Do not take a deployment's id for an option."""
+        if _ECS_DEPLOYMENT_ID.fullmatch(arg_string):
+            return None
+        return super()._parse_optional(arg_string)
 
 
 class _TopParser(Parser):

@@ -85,6 +85,15 @@ def test_a_mistyped_word_is_answered_with_the_nearest_one(
     assert says in said.err
 
 
+@pytest.mark.parametrize("words", ["approve", "reject", "plan --deployment"])
+@pytest.mark.parametrize("start", ["-N", "-h", "--"])
+def test_a_deployment_id_may_begin_with_a_hyphen(words, start):
+    command, *more = words.split()
+    which = f"{start}WGC2ZR-taawPAYr_aU5"
+    options = parser(command).parse_args([command, *more, which, "--region", "eu-west-1"])
+    assert (options.deployment, options.region) == (which, "eu-west-1")
+
+
 def test_the_version_is_told(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--version"]) == 0
     assert capsys.readouterr().out.startswith("quorumshift 0.")
