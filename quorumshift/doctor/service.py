@@ -28,6 +28,7 @@ from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.request.images import lacking
+from quorumshift.domain.text import counted
 
 NO_SERVICE = ("ClusterNotFoundException", "ServiceNotFoundException")
 _STEADY = "STEADY_STATE"
@@ -376,7 +377,7 @@ def _count(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
     checks.require(
         tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
         "desired count",
-        f"{found.desired} tasks ({expected.service.desired_count} in the configuration)"
+        f"{counted(found.desired, 'task')} ({expected.service.desired_count} in the configuration)"
         + ("" if later is None else f"; {later} again when a node has been replaced"),
         f"set it to 3, 5, 7 or 9, with `aws ecs update-service {expected.cli_options} "
         "--desired-count` or the limits of the scaling: fewer than 3 survive no failure, and an "

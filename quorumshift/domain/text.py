@@ -95,6 +95,11 @@ def and_list(names: Sequence[str]) -> str:
     return f"{', '.join(others)} and {last}" if others else last
 
 
+def counted(count: int, noun: str) -> str:
+    """Return ``1 task`` or ``2 tasks``."""
+    return f"1 {noun}" if count == 1 else f"{count} {noun}s"
+
+
 def nodes_are(count: int) -> str:
     """Return ``1 node is`` or ``2 nodes are``."""
     return "1 node is" if count == 1 else f"{count} nodes are"

@@ -24,7 +24,7 @@ from quorumshift.domain.handover.facts import Facts, derive_facts
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision, Step, StepKind
 from quorumshift.domain.rules import Gate, Rule
-from quorumshift.domain.text import and_list
+from quorumshift.domain.text import and_list, counted
 from quorumshift.guard.decisions.nodes import may_lead_first, next_move
 from quorumshift.guard.decisions.rules import GATES
 from quorumshift.guard.model.services import ServiceTasks
@@ -41,7 +41,6 @@ from quorumshift.report.plan import (
     LEGEND,
     MEANINGS,
     columns,
-    counted,
     grid,
     labelled,
     row_cells,

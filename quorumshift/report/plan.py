@@ -11,6 +11,7 @@ from quorumshift.domain.cluster.observation import Colour, RaftRole
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.strategy import risk_of_baking
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
+from quorumshift.domain.text import counted
 from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, TaskLosses
 from quorumshift.report.nodes import NodeRow, Nodes, count_line, lock_remarks, node_rows, node_table
 from quorumshift.report.wrapping import WIDTH, folded
@@ -366,11 +367,6 @@ def _wrapped(prospect: PlanPreview, width: int) -> list[str]:
 def _steps(rows: Sequence[int]) -> str:
     named = ", ".join(str(at) for at in rows)
     return f"step{'' if len(rows) == 1 else 's'} {named}"
-
-
-def counted(number: int, what: str) -> str:
-    """``1 task``, ``2 tasks``."""
-    return f"{number} {what}{'' if number == 1 else 's'}"
 
 
 def labelled(name: str, text: str, width: int) -> list[str]:

@@ -27,7 +27,7 @@ from quorumshift.domain.handover.path import (
     present_row,
 )
 from quorumshift.domain.handover.steps import Goal, LockCover, Plan, PlanDecision
-from quorumshift.domain.text import and_list, comma_list
+from quorumshift.domain.text import and_list, comma_list, counted
 
 Obstacle = tuple[str, str]
 """Why the handover cannot continue, and what the operator can do."""
@@ -71,13 +71,15 @@ def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
 def _too_few_voters(size: int, policy: Policy) -> Obstacle | None:
     if size < policy.minimum_voters:
         return (
-            f"Only {size} nodes would vote, the policy requires at least {policy.minimum_voters}.",
+            f"Only {counted(size, 'node')} would vote, "
+            f"the policy requires at least {policy.minimum_voters}.",
             "Run more tasks, or lower minimum_voters in the policy.",
         )
     spare = size - quorum(size)
     if spare < policy.tolerance:
         return (
-            f"{size} voters tolerate {spare} failures, the policy requires {policy.tolerance}.",
+            f"{size} voters tolerate {counted(spare, 'failure')}, "
+            f"the policy requires {policy.tolerance}.",
             "Run more tasks, or lower the tolerance in the policy.",
         )
     return None
