@@ -26,7 +26,7 @@ CDK = {
 """What the pages use of the CDK's own command, which comes from npm."""
 PLAIN = {
     *(".", "cd", "curl", "date", "docker", "export", "git", "gh"),
-    *("mkdir", "openssl", "pip", "pipx", "python3", "pytest", "vault"),
+    *("mkdir", "openssl", "pip", "pipx", "printenv", "python3", "pytest", "uv", "vault"),
 }
 """Anybody's programs. What the README does with them is run: tests/wheels/test_readme.py."""
 

@@ -1,7 +1,8 @@
-"""Plays docs/try-it.md in the playground, with a real etcd."""
+"""Plays docs/try-it.md in the playground, with a real etcd and without user namespaces."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import subprocess
@@ -12,19 +13,42 @@ import pytest
 
 from awsstage.testing.service import until
 from tests.pages.blocks import in_block
+from tests.rehearsal.plain_container import without_user_namespaces
 
 PAGE = "docs/try-it.md"
 COMMAND = (sys.executable, "-m", "quorumshift.cli.main")
 
 
+def run_and_confirm(command, **options):
+    """Run the command in a terminal, and answer its question with y."""
+    ours, theirs = os.openpty()
+    with open(ours, "r+b", buffering=0) as terminal, ThreadPoolExecutor() as reader:
+        screen = reader.submit(read_until_closed, terminal)
+        with open(theirs, "r+b", buffering=0) as tty:
+            terminal.write(b"y\n")
+            done = subprocess.run(
+                command, stdin=tty, stdout=subprocess.PIPE, stderr=tty, text=True, **options
+            )
+        done.stderr = screen.result()
+    return done
+
+
+def read_until_closed(terminal):
+    output = b""
+    with contextlib.suppress(OSError):  # Linux reports the end as EIO
+        while chunk := terminal.read(4096):
+            output += chunk
+    return output.decode()
+
+
 @pytest.mark.slow
 def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
     (start,) = in_block(PAGE, "1. Start the playground")
+    playground = without_user_namespaces([*COMMAND, *start[1:]])
     log, environment = tmp_path / "playground.log", dict(os.environ)
 
     def run(words, code=0):
-        line = [*COMMAND, *words[1:]]
-        done = subprocess.run(line, cwd=tmp_path, env=environment, capture_output=True, text=True)
+        done = run_and_confirm([*COMMAND, *words[1:]], cwd=tmp_path, env=environment)
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout
 
@@ -33,7 +57,7 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
 
     with (
         log.open("w") as out,
-        subprocess.Popen([*COMMAND, *start[1:]], cwd=tmp_path, stdout=out, stderr=out) as process,
+        subprocess.Popen(playground, cwd=tmp_path, stdout=out, stderr=out) as process,
         ThreadPoolExecutor() as third_terminal,
     ):
         try:
@@ -44,7 +68,7 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
 
             good = third_terminal.submit(step, "3. Deploy a good version")
             until(lambda: good.done() or "baking" in run(["quorumshift", "status"]), 300)
-            run(["quorumshift", "resume", "--skip", "baking", "--yes", "--no-wait"])
+            step("Watch or skip the bake")
             assert "Deployed" in good.result()
 
             assert "Rolled back (TasksDoNotStart)" in step("4. Deploy a bad version", 3)

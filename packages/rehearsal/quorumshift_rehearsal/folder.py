@@ -17,6 +17,8 @@ from typing import IO
 from awsstage.core.disk import check_room
 
 PREFIX = "quorumshift-rehearsal-"
+RELOCATED = "relocated"
+"""The subfolder for the copy of etcd that runs without user namespaces."""
 
 
 def new_folder() -> tuple[Path, IO[str]]:
@@ -37,6 +39,7 @@ def sweep(base: Path) -> None:
     for folder in base.glob(f"{PREFIX}*"):
         large = [path for path in folder.glob("tasks/*") if path.is_dir()]
         large += folder.glob("lambda/code-*")
+        large += folder.glob(RELOCATED)
         if not large or folder.stat().st_uid != os.getuid():
             continue
         try:

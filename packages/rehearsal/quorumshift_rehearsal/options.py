@@ -12,6 +12,7 @@ import tomli_w
 
 from awsstage.cloudwatch.metrics import STATISTICS
 from awsstage.core.preflight import CannotStart
+from awsstage.ecs.tasks.relocation import can_mount
 from quorumshift.config import Configuration, OwnCheck, load, override
 from quorumshift.config.checks import function_name
 from quorumshift.config.keys import TLS_OFF
@@ -315,6 +316,12 @@ class Options:
         server = self.program.server if self.teams_own and not self.per_node else None
         if server and not server.pool("", self.nodes):
             raise CannotStart(f"{sample.name} runs only with --shape {SERVICE_PER_NODE}")
+        if self.per_node and sample.stock and not can_mount():
+            raise CannotStart(
+                f"{sample.name} with --shape {SERVICE_PER_NODE} needs user namespaces, which this "
+                f"machine does not allow; use --service {ETCD.name}, or see "
+                "`quorumshift manual try-it#user-namespaces`"
+            )
         if self.teams_own and self.command:
             raise CannotStart(
                 f"--shape {SERVICE_PER_NODE} runs a stock server; leave --command out"

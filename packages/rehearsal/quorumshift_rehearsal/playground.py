@@ -39,7 +39,7 @@ def play(tell: Callable[[str], None], put: Callable[[str], None]) -> None:
         tell(f"starting etcd as the services {', '.join(NODES)} of the ECS cluster {CLUSTER}")
         start_cluster(stage)
         tell("The nodes run the tag v1. The tag v2 is a good version, and the tag bad crashes.")
-        tell("Paste this into another terminal:")
+        tell("Paste this into every terminal that you use. Without it, commands go to real AWS:")
         put(shlex.join(["export", *(f"{name}={value}" for name, value in stage.variables.items())]))
         tell("Enter deploys all three services at once, as your own tool might.")
         tell(f"Ctrl-C ends it. Until then its tasks and messages show here; logs: {folder}")

@@ -76,9 +76,9 @@ class CloudMap:
         if not warned:
             self._world.events.say(
                 "warning",
-                f"this machine refuses a user and mount namespace ({cause}), so only Python"
-                " programs resolve Cloud Map names; allow unprivileged user namespaces, or call"
-                " DiscoverInstances",
+                f"tasks cannot have their own /etc/hosts ({cause}). Unless an image is prepared for"
+                " that, only Python programs resolve Cloud Map names. If yours cannot find its"
+                " peers, enable unprivileged user namespaces or call DiscoverInstances",
             )
 
     def publish(self) -> None:

@@ -9,7 +9,9 @@ from pathlib import Path
 
 from awsstage.core.world import World
 from awsstage.ecr import images
+from awsstage.ecs.tasks import relocation
 from quorumshift import starter
+from quorumshift_rehearsal.folder import RELOCATED
 from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from quorumshift_rehearsal.service.node import (
@@ -106,6 +108,11 @@ def push_launcher(
 def push_stock_etcd(world: World, repository: str, tag: str, version: str) -> str:
     """Push an image that runs etcd as its ``ETCD_…`` variables say; return the reference."""
     says = {**with_etcd(world.directory), VERSION: version}
+    if not relocation.can_mount():
+        copy = world.directory / RELOCATED / "etcd"
+        if not copy.exists():
+            relocation.relocate_go_program(find_etcd().files["etcd"], copy)
+        says |= {"PATH": f"{copy.parent}{os.pathsep}{says['PATH']}", **relocation.GO_RESOLVER}
     return images.push_program(world, repository, tag, (sys.executable, "-ISc", _STOCK_ETCD), says)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import functools
 import os
 import shutil
 import signal
@@ -19,7 +20,7 @@ from awsstage.cloudmap import private_etc
 from awsstage.cloudmap.registry import CloudMap
 from awsstage.core import task_metadata
 from awsstage.core.world import World
-from awsstage.ecs.tasks import processes
+from awsstage.ecs.tasks import processes, relocation
 from awsstage.ecs.tasks.record import TaskRecord
 
 
@@ -46,6 +47,10 @@ def volumes_of(world: World, task: TaskRecord) -> dict[str, Path]:
             found[mount["containerPath"]] = world.directory / "volumes" / efs["fileSystemId"] / root
             found[mount["containerPath"]].mkdir(parents=True, exist_ok=True)
     return found
+
+
+def _is_host_path(variable: str) -> bool:
+    return variable in ("PATH", "HOME", "PYTHONPATH") or variable.startswith("AWSSTAGE_")
 
 
 class Container:
@@ -82,10 +87,12 @@ class Container:
         """Start any program as the main process. ``volumes``: path in the container → folder.
         Raises :class:`CannotRun`."""
         self._reaper.watch(self._mark)
-        if volumes or cloud_map.etc.exists():
+        if not volumes and not cloud_map.etc.exists():
+            process = self._start(command, self._log)
+        elif relocation.can_mount():
             process = self._start_with_etc(command, cloud_map, volumes)
         else:
-            process = self._start(command, self._log)
+            process = self._start_relocated(command, cloud_map, volumes)
         self._session = process.pid
         self._reaper.watch(self._mark, self._session)
         return process
@@ -149,7 +156,7 @@ class Container:
             process.wait()
             raise CannotRun(
                 f"cannot mount {', '.join(volumes)}: {os.strerror(failed['mount'])}; the folder "
-                "must exist on this machine, which must allow unprivileged user namespaces"
+                "must exist on this machine"
             )
         if "mount" in failed:
             cloud_map.cannot_mount(os.strerror(failed["mount"]))
@@ -157,6 +164,29 @@ class Container:
             process.wait()
             raise self._cannot_run(command[0], failed["exec"])
         return process
+
+    def _start_relocated(
+        self, command: Sequence[str], cloud_map: CloudMap, volumes: Mapping[str, Path]
+    ) -> subprocess.Popen[bytes]:
+        """Start the program without mounting anything; see :mod:`relocation`."""
+        program, *arguments = command
+        # The stage's own variables, such as PATH and HOME, already hold paths on this machine.
+        settings = {
+            name: value for name, value in self._variables.items() if not _is_host_path(name)
+        }
+        if paths := relocation.unreferenced(volumes, [*arguments, *settings.values()]):
+            raise CannotRun(
+                f"cannot mount {', '.join(paths)} without user namespaces; enable them, or pass "
+                "the path to the program in an argument or an environment variable"
+            )
+        if cloud_map.etc.exists():
+            cloud_map.cannot_mount("user namespaces are unavailable")
+            with contextlib.suppress(FileExistsError):  # a task's containers share its disk
+                (self._disk / relocation.ETC).symlink_to(cloud_map.etc)
+        relocate = functools.partial(relocation.relocate_paths, volumes=volumes)
+        settings = {name: relocate(value) for name, value in settings.items()}
+        self._variables = {**self._variables, **settings}
+        return self._start([program, *map(relocate, arguments)], self._log)
 
     def _cannot_run(self, program: str, number: int) -> CannotRun:
         return CannotRun(f'exec: "{program}": {self._cause(program, number)}')
