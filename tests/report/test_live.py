@@ -46,8 +46,8 @@ def rehearsal(world: World, *, players: bool) -> Any:
         configuration=SimpleNamespace(layout=SimpleNamespace(has_load_balancer=True)),
         world=world,
         observer=None,
-        load=SimpleNamespace(snapshot=lambda: LOAD),
-        players=SimpleNamespace(snapshot=lambda: PLAYERS) if players else None,
+        load=SimpleNamespace(latest=lambda: LOAD),
+        players=SimpleNamespace(latest=lambda: PLAYERS) if players else None,
     )
 
 

@@ -1,11 +1,17 @@
 """A limit counts only the time in which the machine could work."""
 
+import asyncio
 import itertools
+import math
 import os
+import signal
+import subprocess
 
 import pytest
 
-from awsstage.core.limits import Limit, processor_share
+from awsstage.core import limits
+from awsstage.core.cpu_quota import cpu_quota
+from awsstage.core.limits import Limit, communicate, processor_share, within_limit
 
 
 @pytest.mark.parametrize(
@@ -26,5 +32,49 @@ def test_two_seconds_last(stall, share, ends_at):
 @pytest.mark.parametrize(("runnable", "share"), [(1, 1), (3, 1), (9, 0.25), (900, 0.1)])
 def test_two_processors_are_shared_by_all_but_the_reader(runnable, share, tmp_path, monkeypatch):
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 5})
+    monkeypatch.setattr(limits, "cpu_quota", lambda: math.inf)
     (file := tmp_path / "loadavg").write_text(f"0.20 0.18 0.12 {runnable}/980 11206\n")
     assert processor_share(file) == share
+
+
+def test_a_quota_lowers_the_share_on_a_machine_that_looks_idle(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "cpu_quota", lambda: 0.3)
+    (file := tmp_path / "loadavg").write_text("0.00 0.00 0.00 1/980 11206\n")
+    assert processor_share(file) == 0.3
+
+
+@pytest.mark.parametrize(
+    ("membership", "files", "cores"),
+    [
+        ("0::/", {"cpu.max": "30000 100000"}, 0.3),
+        ("0::/a/b", {"a/cpu.max": "50000 100000", "a/b/cpu.max": "max 100000"}, 0.5),
+        ("2:cpu,cpuacct:/hidden", {"cpu/cpu.cfs_quota_us": "3", "cpu/cpu.cfs_period_us": "2"}, 1.5),
+        ("1:cpu:/", {"cpu/cpu.cfs_quota_us": "-1", "cpu/cpu.cfs_period_us": "2"}, math.inf),
+    ],
+    ids=["v2", "v2 parent", "v1 container", "v1 unlimited"],
+)
+def test_the_quota_is_read_from_the_cgroup(membership, files, cores, tmp_path):
+    for name, text in {**files, "membership": membership}.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    assert cpu_quota(tmp_path / "membership", tmp_path) == cores
+
+
+def test_a_planned_pause_between_polls_is_not_a_stall():
+    limit = Limit(60, itertools.count(step=30).__next__, lambda: 1, interval=30)
+    assert [limit.is_over(), limit.is_over()] == [False, True]
+
+
+def test_a_process_is_killed_at_its_limit():
+    with subprocess.Popen(["sleep", "600"]) as process, pytest.raises(subprocess.TimeoutExpired):
+        communicate(process, 0.001)
+    assert process.returncode == -signal.SIGKILL
+
+
+def test_a_coroutine_is_cancelled_at_its_limit():
+    async def hang():
+        async with within_limit(0.001):
+            await asyncio.Event().wait()
+
+    with pytest.raises(TimeoutError):
+        asyncio.run(hang())

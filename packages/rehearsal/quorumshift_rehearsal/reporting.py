@@ -15,6 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
+from awsstage.core.limits import wait_on
 from quorumshift.domain.data import from_json, to_json
 
 if TYPE_CHECKING:  # the children import this package too, and need no AWS client
@@ -76,17 +77,16 @@ class Reporter(Generic[S, R]):
         )
         threading.Thread(target=self._read, name=f"{self._module} reader", daemon=True).start()
 
-    def snapshot(self) -> S | None:
-        """The last snapshot; ``None`` before the first. Raises :class:`ReporterFailed` when the
-        child has ended without a result."""
-        with self._changed:
-            self._check("running")
-            return self._snapshot
+    def latest(self) -> S | None:
+        """Return the last snapshot, or ``None`` before the first. It never waits or raises, so a
+        view can call it from its own thread."""
+        return self._snapshot
 
     def wait_for(self, holds: Callable[[S], bool], what: str, seconds: float) -> S:
         """The first snapshot of which ``holds`` is true. Raises :class:`ReporterFailed`."""
         with self._changed:
-            self._changed.wait_for(
+            wait_on(
+                self._changed,
                 lambda: self._ended or (self._snapshot is not None and holds(self._snapshot)),
                 seconds,
             )
@@ -109,7 +109,7 @@ class Reporter(Generic[S, R]):
             except BrokenPipeError:
                 pass  # it has ended: reported below, with its log
         with self._changed:
-            self._changed.wait_for(lambda: self._ended or self._result is not None, seconds)
+            wait_on(self._changed, lambda: self._ended or self._result is not None, seconds)
             self._check("its result")
             if self._result is None:
                 raise self._failure(f"no result within {seconds:.0f} s")

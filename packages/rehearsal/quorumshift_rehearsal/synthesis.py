@@ -22,6 +22,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
+from awsstage.core.limits import communicate
 from awsstage.core.processes import Spawner, die_with_parent
 from quorumshift import bundle
 from quorumshift.config import load
@@ -153,7 +154,7 @@ def _synthesize(missing: Mapping[Path, Described], cache: Path) -> None:
             child = spawner.python(
                 __name__, json.dumps(calls), env=_environment(), log=log, cwd=ROOT
             )
-            status = child.wait(DEADLINE_SECONDS)
+            communicate(child, DEADLINE_SECONDS)
         except subprocess.TimeoutExpired:
             raise QuorumshiftError(
                 f"the CDK app did not end within {DEADLINE_SECONDS} s; "
@@ -161,7 +162,7 @@ def _synthesize(missing: Mapping[Path, Described], cache: Path) -> None:
             ) from None
         finally:
             spawner.close()
-        if status != 0:
+        if status := child.returncode:
             said = log.read_text(errors="replace").strip().splitlines()
             raise QuorumshiftError(
                 f"the CDK app ended with status {status}; run `make synth` to see it alone. "
@@ -218,7 +219,7 @@ def _prune(cache: Path, wanted: Container[Path]) -> None:
             shutil.rmtree(old, ignore_errors=True)
             old.with_suffix(".lock").unlink(missing_ok=True)
     for left in unfinished:
-        if used[left] < now - 2 * DEADLINE_SECONDS:
+        if used[left] < now - IN_USE_SECONDS:
             shutil.rmtree(left, ignore_errors=True)
 
 

@@ -6,11 +6,19 @@ second would cost them a minute. A limit counts only the time in which they coul
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import os
+import subprocess
+import threading
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
+from typing import AnyStr
 
+from awsstage.core.cpu_quota import cpu_quota
+
+POLL_SECONDS = 0.1
 _LONGEST_GAP = 0.5
 """Real seconds between two polls, beyond which this process itself was stalled."""
 _LEAST_SHARE = 0.1
@@ -22,27 +30,69 @@ def processor_share(load: Path = Path("/proc/loadavg")) -> float:
     fourth field begins with their number, which includes the reader (``man proc_loadavg``).
     They are taken to share the processors that this process may use."""
     others = int(load.read_text(encoding="ascii").split()[3].partition("/")[0]) - 1
-    processors = len(os.sched_getaffinity(0))
-    return max(_LEAST_SHARE, processors / max(processors, others))
+    processors = min(len(os.sched_getaffinity(0)), cpu_quota())
+    return max(_LEAST_SHARE, processors / max(processors, others, 1))
 
 
 class Limit:
-    """So many real seconds of a machine that has time. Poll it several times a second."""
+    """So many real seconds of a machine that has time. Poll it several times a second, or pass
+    the ``interval`` at which you poll it."""
 
     def __init__(
         self,
         seconds: float,
         clock: Callable[[], float] = time.monotonic,
         share: Callable[[], float] = processor_share,
+        *,
+        interval: float = 0.0,
     ) -> None:
         self._left, self._clock, self._share = seconds, clock, share
+        self._longest_gap = interval + _LONGEST_GAP
         self._polled = clock()
 
     def is_over(self) -> bool:
         """Count the time since the last poll, and return whether none is left."""
         before, self._polled = self._polled, self._clock()
-        self._left -= min(self._polled - before, _LONGEST_GAP) * self._share()
+        self._left -= min(self._polled - before, self._longest_gap) * self._share()
         return self._left <= 0
+
+
+def wait_on(condition: threading.Condition, predicate: Callable[[], bool], seconds: float) -> bool:
+    """Like ``condition.wait_for``, with a :class:`Limit` as the timeout."""
+    limit = Limit(seconds)
+    while not condition.wait_for(predicate, POLL_SECONDS):
+        if limit.is_over():
+            return False
+    return True
+
+
+def communicate(process: subprocess.Popen[AnyStr], seconds: float) -> tuple[AnyStr, AnyStr]:
+    """Like ``process.communicate``, with a :class:`Limit` as the timeout. Kills the process before
+    it raises ``TimeoutExpired``."""
+    limit = Limit(seconds)
+    while not limit.is_over():
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            return process.communicate(timeout=POLL_SECONDS)
+    process.kill()
+    raise subprocess.TimeoutExpired(process.args, seconds)
+
+
+@contextlib.asynccontextmanager
+async def within_limit(seconds: float) -> AsyncIterator[None]:
+    """Like ``asyncio.timeout``, with a :class:`Limit` as the timeout."""
+
+    async def expire(timeout: asyncio.Timeout) -> None:
+        limit = Limit(seconds)
+        while not limit.is_over():
+            await asyncio.sleep(POLL_SECONDS)
+        timeout.reschedule(0)
+
+    async with asyncio.timeout(None) as timeout:
+        timer = asyncio.create_task(expire(timeout))
+        try:
+            yield
+        finally:
+            timer.cancel()
 
 
 class ProcessLimit:

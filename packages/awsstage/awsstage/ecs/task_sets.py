@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Protocol
 
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 from awsstage.ecs import placement
 from awsstage.ecs.tasks import targets
@@ -125,6 +126,7 @@ class TaskSet:
     _not_before: float = 0.0
     _looked: float = 0.0
     _well: set[str] = field(default_factory=set)
+    _start_limits: dict[str, Limit] = field(default_factory=dict)
     _once_well: set[str] = field(default_factory=set)
     _unhealthy_in: dict[str, str] = field(default_factory=dict)
     _forced: bool = False
@@ -265,8 +267,10 @@ class TaskSet:
         for balancer, states in zip(self.balancers, groups, strict=False):
             for task in running:
                 age = (now() - task.times["startedAt"]).total_seconds()
-                least = LEAST_GRACE if task.address in self._once_well else REAL_START
-                grace = max(least, self.world.real(self.grace))
+                start = self._start_limits.setdefault(task.arn, Limit(REAL_START))
+                if task.address not in self._once_well and not start.is_over():
+                    continue
+                grace = max(LEAST_GRACE, self.world.real(self.grace))
                 if states.get(task.address) == "unhealthy" and age > grace:
                     self._unhealthy_in[task.arn] = balancer["targetGroupArn"]
 

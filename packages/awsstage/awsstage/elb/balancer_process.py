@@ -9,6 +9,7 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from awsstage.core.limits import wait_on
 from awsstage.core.world import World
 from awsstage.elb.balancer.state import Desired
 
@@ -130,4 +131,4 @@ class BalancerProcess:
 
     def _wait(self, holds: Callable[[], bool], seconds: float = _TIMEOUT) -> bool:
         with self._changed:
-            return self._changed.wait_for(holds, seconds)
+            return wait_on(self._changed, holds, seconds)

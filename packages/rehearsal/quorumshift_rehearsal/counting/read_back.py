@@ -12,6 +12,7 @@ from typing import Any, Protocol, TypeVar
 
 import aiohttp
 
+from awsstage.core.limits import within_limit
 from quorumshift_rehearsal.counting.protocols import KeyValues
 from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
 
@@ -45,7 +46,7 @@ class ReadBack:
         missing = set(acknowledged)
         after, more = "", True
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
+            async with within_limit(seconds):
                 while more:
                     items, more = self._protocol.items(await self._page_at_last(after))
                     missing -= {key for key, value in items.items() if value == value_of(key)}

@@ -17,6 +17,7 @@ import time
 from dataclasses import asdict
 from pathlib import Path
 
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift_rehearsal.database.authority import certificate
@@ -135,11 +136,11 @@ class Database:
         not."""
         assert self._process is not None
         assert self._folder is not None
-        deadline = time.monotonic() + _DEADLINE_SECONDS
+        limit = Limit(_DEADLINE_SECONDS)
         while not (self._folder.data / READY).exists():
             if (status := self._process.poll()) is not None:
                 seen = f"it ended with status {status}"
-            elif time.monotonic() > deadline:
+            elif limit.is_over():
                 seen = f"it does not answer within {_DEADLINE_SECONDS:.0f} s"
             else:
                 time.sleep(_POLL_SECONDS)

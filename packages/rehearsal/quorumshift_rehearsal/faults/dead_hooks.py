@@ -9,8 +9,7 @@ Another one asks for more time whenever it is called. ECS waits for it until its
 
 from __future__ import annotations
 
-import time
-
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 from awsstage.lambdas.code import packed
 from awsstage.lambdas.queue import RETRY_SECONDS
@@ -48,18 +47,18 @@ def kill_hook(
     Raises :class:`NotSeen` when it did not begin, or ended before it could be killed.
     """
     function = names.function(HOOK_AT[at])
-    deadline = time.monotonic() + BEGIN_SECONDS
+    limit = Limit(BEGIN_SECONDS)
     before = len(aws.calls.all())  # ECS has asked this hook when it created the service, too
     while not any(call.caller == function for call in aws.calls.all()[before:]):
-        if time.monotonic() > deadline or world.stopping.wait(_POLL_SECONDS):
+        if limit.is_over() or world.stopping.wait(_POLL_SECONDS):
             raise NotSeen(f"{function} asked AWS nothing within {BEGIN_SECONDS:.0f} s")
     if not aws.lambdas.kill(function):
         raise NotSeen(f"{function} had ended before it could be killed")
     said = f"the process of the function {function} is killed while it runs"
     world.events.say("fault", said, function=function)
     for pause in RETRY_SECONDS if tried_again else ():
-        deadline = time.monotonic() + world.real(pause) + BEGIN_SECONDS
+        limit = Limit(world.real(pause) + BEGIN_SECONDS)
         while not aws.lambdas.kill(function):
-            if time.monotonic() > deadline or world.stopping.wait(_POLL_SECONDS):
+            if limit.is_over() or world.stopping.wait(_POLL_SECONDS):
                 raise NotSeen(f"{function} was not tried again by Lambda")
         world.events.say("fault", f"{said}, again", function=function)

@@ -6,7 +6,6 @@ import contextlib
 import copy
 import json
 import threading
-import time
 from collections.abc import Callable, Iterator
 from operator import itemgetter
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
+from awsstage.core.limits import Limit
 from awsstage.core.world import Event, World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.lambdas.environment import Outcome as Answered
@@ -333,14 +333,14 @@ class FaultInjector:
 
     def _move_leader(self, to: str = "") -> None:
         raft = EtcdRaft(EtcdClient(CLIENT_PORT))  # samples without an etcd refuse this fault
-        deadline = time.monotonic() + DEADLINE_SECONDS
+        limit = Limit(DEADLINE_SECONDS)
         while True:
             old, new = self._victims.leader(), to or self._victims.follower()
             members = raft.observe([old, new]).members  # one that is listed by name must answer
             try:
                 raft.transfer(next(m.raft_id for m in members if m.address == new), via=[old, new])
             except Transient:
-                if time.monotonic() > deadline:
+                if limit.is_over():
                     raise
                 continue
             self._world.events.say("fault", f"leadership moved from {old} to {new}")

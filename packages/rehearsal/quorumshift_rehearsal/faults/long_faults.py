@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from awsstage.core.limits import communicate
 from awsstage.core.processes import environment_of_child
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
@@ -101,15 +102,16 @@ class LongFaults:
             "AWS_SECRET_ACCESS_KEY": "rehearsal",
             "QUORUMSHIFT_CONFIG": str(self._described()),
         }
-        return subprocess.run(
+        with subprocess.Popen(
             [Path(sys.executable).with_name("quorumshift"), *words],
             env=environment_of_child(env),
             stdin=subprocess.DEVNULL,
-            capture_output=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
             text=True,
-            timeout=COMMAND_SECONDS,
-            check=False,
-        )
+        ) as process:
+            stdout, stderr = communicate(process, COMMAND_SECONDS)
+        return subprocess.CompletedProcess(process.args, process.returncode, stdout, stderr)
 
     def _say(self, text: str) -> None:
         self._world.events.say("fault", text)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import threading
-import time
 
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.service.peer_files import FOLDER, Cuts, PeerFiles
@@ -48,9 +48,9 @@ class PeerCuts:
     def _change(self, addresses: frozenset[str]) -> None:
         revision = self._files.cuts().revision + 1
         self._files.write_cuts(Cuts(revision, addresses))
-        deadline = time.monotonic() + _DEADLINE_SECONDS
+        limit = Limit(_DEADLINE_SECONDS)
         while behind := self._behind(revision):
-            if time.monotonic() > deadline:
+            if limit.is_over():
                 raise CannotCut(
                     f"no word from the relay of {', '.join(behind)} within "
                     f"{_DEADLINE_SECONDS:.0f} s: is its image 'relayed'?"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from awsstage.core.limits import Limit
 from quorumshift_rehearsal.counting.failures import Failure
 from quorumshift_rehearsal.counting.read_back import final_count
 from quorumshift_rehearsal.load.tally import LoadResult, LoadSnapshot, Second
@@ -47,10 +48,10 @@ class Load:
     def start(self) -> None:
         """Returns once a request has been answered well. Raises ``ReporterFailed``."""
         self._child.start()
+        self.snapshot()
+        first_answer = Limit(_FIRST_ANSWER_SECONDS)
         seen = self._child.wait_for(
-            lambda seen: (
-                seen.total > seen.failed or (seen.failed > 0 and seen.at > _FIRST_ANSWER_SECONDS)
-            ),
+            lambda seen: seen.total > seen.failed or (seen.failed > 0 and first_answer.is_over()),
             "an answered request",
             _START_SECONDS,
         )
@@ -64,6 +65,10 @@ class Load:
         """What was counted so far; at most half a second old. Raises ``ReporterFailed`` when the
         process died."""
         return self._child.wait_for(lambda _seen: True, "a report", _START_SECONDS)
+
+    def latest(self) -> LoadSnapshot | None:
+        """For views; see :meth:`Reporter.latest`."""
+        return self._child.latest()
 
     def finish(self, *, quorum: bool = True) -> LoadResult:
         """Stop, read every acknowledged write back, and return the counts.

@@ -20,6 +20,7 @@ from pathlib import Path
 import aiohttp
 from yarl import URL
 
+from awsstage.core.limits import within_limit
 from quorumshift_rehearsal.counting.failures import Overwrites
 from quorumshift_rehearsal.counting.protocols import (
     ETCD_JSON,
@@ -305,7 +306,7 @@ class HotKeys:
         """Read each key once more, for at most ``seconds``."""
         lost, left = [], list(self._acknowledged)
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
+            async with within_limit(seconds):
                 while left:
                     with contextlib.suppress(*_FAILED):
                         if wrong := await self._read(left[-1]):

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from awsstage.cloudmap.hosts import read_hosts
+from awsstage.core.limits import within_limit
 from quorumshift_rehearsal.counting.read_back import value_of
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.load.generator import TIMEOUT_SECONDS, Generator
@@ -85,7 +86,7 @@ class StockGenerator(Generator):
 
         keys = iter(self.acknowledged)
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
+            async with within_limit(seconds):
                 await insist("the store", self._store.rewind)
                 await asyncio.gather(*(read(keys) for _ in range(_READERS)))
                 await self._store.close()

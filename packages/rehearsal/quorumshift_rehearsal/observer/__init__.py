@@ -69,6 +69,10 @@ class Observer:
         Raises ``ReporterFailed`` when the process died."""
         return self._child.wait_for(lambda _seen: True, "a report", _START_SECONDS)
 
+    def latest(self) -> ObserverSnapshot | None:
+        """For views; see :meth:`Reporter.latest`."""
+        return self._child.latest()
+
     def finish(self) -> ObserverResult:
         """Stop, and return what was seen in all. Raises ``ReporterFailed``."""
         return self._child.finish(_FINISH_SECONDS)

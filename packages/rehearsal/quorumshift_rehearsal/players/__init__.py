@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING
 
+from awsstage.core.limits import Limit
 from quorumshift_rehearsal.counting.failures import Failure
 from quorumshift_rehearsal.counting.read_back import final_count
 from quorumshift_rehearsal.players.tally import PlayersResult, PlayersSnapshot, Presence
@@ -20,7 +22,6 @@ ANSWER_SECONDS = 10.0
 """A connection on which a command, or the Welcome, takes longer than this is given up."""
 
 _START_SECONDS = 20.0
-_BOOT_SECONDS = 10.0
 
 
 class Players:
@@ -55,10 +56,12 @@ class Players:
     def start(self) -> None:
         """Returns once all of them are connected at one time. Raises ``ReporterFailed``."""
         self._child.start()
+        self.snapshot()
+        connecting = Limit(_START_SECONDS)
         seen = self._child.wait_for(
-            lambda seen: seen.connected >= self._count or seen.at >= _START_SECONDS,
+            lambda seen: seen.connected >= self._count or connecting.is_over(),
             "all players to be connected",
-            _START_SECONDS + _BOOT_SECONDS,
+            math.inf,
         )
         if seen.connected < self._count:
             raise ReporterFailed(
@@ -71,6 +74,10 @@ class Players:
         """What was counted so far; at most half a second old. Raises ``ReporterFailed`` when the
         process died."""
         return self._child.wait_for(lambda _seen: True, "a report", _START_SECONDS)
+
+    def latest(self) -> PlayersSnapshot | None:
+        """For views; see :meth:`Reporter.latest`."""
+        return self._child.latest()
 
     def finish(self, *, quorum: bool = True) -> PlayersResult:
         """No new commands; wait for the answers that are due, read every acknowledged command

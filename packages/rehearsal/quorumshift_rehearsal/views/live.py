@@ -60,10 +60,10 @@ class Log(View):
     def _figures(self) -> None:
         while not self._closed.wait(self.EVERY_SECONDS):
             load, players = self._rehearsal.load, self._rehearsal.players
-            if load is not None:
-                self._report("load", load_figures(load.snapshot()))
-            if players is not None:
-                self._report("players", player_figures(players.snapshot()))
+            if load and (requests := load.latest()):
+                self._report("load", load_figures(requests))
+            if players and (connections := players.latest()):
+                self._report("players", player_figures(connections))
 
     def _report(self, who: str, figures: str) -> None:
         self._write(self._rehearsal.world.events.now(), f"{who:<11} {figures}")

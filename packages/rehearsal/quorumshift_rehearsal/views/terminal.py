@@ -75,7 +75,8 @@ class Terminal(View):
     def _nodes(self) -> RenderableType:
         table = Table.grid(padding=(0, 2))
         observer = self._rehearsal.observer
-        members = observer.snapshot().members if observer is not None else ()
+        seen = observer.latest() if observer else None
+        members = seen.members if seen else ()
         for member in members:
             missing = not member.answering and member.standing is not RaftRole.NON_MEMBER
             standing = "leader" if member.is_leader else member.standing.value
@@ -91,9 +92,8 @@ class Terminal(View):
 
     def _figures(self) -> Text:
         load = self._rehearsal.load
-        if load is None:
+        if load is None or (seen := load.latest()) is None:
             return Text("")
-        seen = load.snapshot()
         return Text.assemble(
             ("load      ", "bold"),
             f"{seen.total:,} requests, ",
@@ -103,6 +103,6 @@ class Terminal(View):
 
     def _players(self) -> list[RenderableType]:
         players = self._rehearsal.players
-        if players is None:
+        if players is None or (seen := players.latest()) is None:
             return []
-        return [Text.assemble(("players   ", "bold"), player_figures(players.snapshot()))]
+        return [Text.assemble(("players   ", "bold"), player_figures(seen))]

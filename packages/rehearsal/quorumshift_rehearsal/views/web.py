@@ -95,9 +95,8 @@ class Page(View):
     def _load(self) -> list[dict[str, Any]]:
         """The seconds that are over, each once."""
         load = self._rehearsal.load
-        if load is None:
+        if load is None or (seen := load.latest()) is None:
             return []
-        seen = load.snapshot()
         new = [one for one in seen.recent if self._second <= one.at < seen.at - SETTLED_SECONDS]
         if new:
             self._second = new[-1].at + 1

@@ -10,7 +10,6 @@ from __future__ import annotations
 import json
 import secrets
 import threading
-import time
 import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -19,6 +18,7 @@ from typing import Any
 
 import botocore.exceptions
 
+from awsstage.core.limits import Limit
 from awsstage.core.permissions import denial
 from awsstage.core.world import World
 from awsstage.ecs.deployment_configuration import PAUSE, Hook
@@ -54,7 +54,7 @@ class Asked:
     hook: Hook
     details: dict[str, Any]
     changed: threading.Condition
-    deadline: float
+    limit: Limit
     expires: datetime
     id: str
     status: str
@@ -73,7 +73,7 @@ class Asked:
             hook,
             details,
             changed,
-            time.monotonic() + seconds,
+            Limit(seconds),
             expires,
             f"ecs-{'pause' if pauses else 'lambda'}-{secrets.token_urlsafe(32)}",
             AWAITING_ACTION if pauses else IN_PROGRESS,
@@ -100,7 +100,7 @@ class Asked:
 
     def is_over(self) -> bool:
         """Answered, or out of time."""
-        if time.monotonic() > self.deadline:
+        if self.limit.is_over():
             minutes = f"{self.hook.minutes:.0f} minutes"
             self.settle(TIMED_OUT, f"{self.hook.name} did not complete within {minutes}.")
         return self.over.is_set()

@@ -7,6 +7,7 @@ scaled; what a real process needs is not: its answer, and its start.
 
 from __future__ import annotations
 
+import functools
 import http.client
 import re
 import socket
@@ -16,6 +17,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 from awsstage.elb.balancer.groups import REAL_START
 
@@ -133,7 +135,8 @@ def watch(
     failed; then the watch is over, because ECS replaces the task. ``run(check)`` checks once,
     and raises ``ConnectionRefusedError`` for a failure while nobody listens.
     """
-    began = time.monotonic()
+    new_limit = functools.partial(Limit, interval=check.interval + check.timeout)
+    grace = new_limit(REAL_START)
     starting, succeeded = True, False
     failures = 0
     interval = check.interval
@@ -143,12 +146,12 @@ def watch(
         try:
             healthy = run(check)
         except ConnectionRefusedError:
-            if starting and now - began < REAL_START:
+            if starting and not grace.is_over():
                 continue
             healthy = False
         is_late = succeeded and not healthy and time.monotonic() - now >= check.timeout
         if starting:
-            starting, began = False, now
+            starting, grace = False, new_limit(check.start_period)
         if healthy:
             failures = 0
             if not succeeded:
@@ -156,7 +159,7 @@ def watch(
                 report(True)
                 if check.command:
                     interval = max(interval, LEAST_HEALTHY_COMMAND_INTERVAL)
-        elif succeeded or now - began >= check.start_period:
+        elif succeeded or grace.is_over():
             failures += 1
             if failures >= check.retries:
                 report(False)

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Collection
 from typing import Protocol
 
+from awsstage.core.limits import Limit
 from awsstage.elb.balancer import state
 from awsstage.elb.balancer.counters import GroupCounters
 
@@ -236,12 +237,12 @@ async def watch(target: Target) -> None:
     """Check ``target`` until cancelled. The time an answer takes does not put off the next check,
     unless it takes longer than the interval."""
     loop = asyncio.get_running_loop()
-    born = loop.time()
+    start = Limit(REAL_START, interval=target.group.spec.health.interval / target.group.speed)
     while True:
         began = loop.time()
         check, speed = target.group.spec.health, target.group.speed
         verdict = await ask(target.spec, check, target.group.source, check.timeout)
-        starting = target.health[0] == "initial" and began - born < REAL_START
+        starting = target.health[0] == "initial" and not start.is_over()
         if verdict != REFUSED or not starting:
             note(target, verdict)
         is_late = verdict == TIMED_OUT and target.health == HEALTHY

@@ -1,0 +1,66 @@
+"""A rehearsal on an overloaded machine takes longer, but doesn't time out or print a traceback."""
+
+import functools
+import io
+import itertools
+import threading
+from types import SimpleNamespace
+
+import pytest
+
+from awsstage.core import limits
+from awsstage.core.processes import Spawner
+from awsstage.core.world import EventLog
+from quorumshift_rehearsal.load import Load
+from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
+from quorumshift_rehearsal.views.live import Log
+
+CHILD = """
+import sys
+print('{"snapshot": 1}', flush=True)
+sys.stdin.readline()
+print('{"result": 2}', flush=True)
+"""
+INSTANT = 1e-6
+"""A timeout that no child process can meet by the wall clock."""
+
+
+@pytest.fixture
+def bare_world(tmp_path):
+    world = SimpleNamespace(directory=tmp_path, processes=Spawner(), events=EventLog())
+    yield world
+    world.processes.close()
+
+
+@pytest.fixture
+def reporter(bare_world, tmp_path, monkeypatch):
+    (tmp_path / "child.py").write_text(CHILD)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    child = Reporter(bare_world, "child", (), int, int)
+    child.start()
+    return child
+
+
+def test_time_without_a_cpu_does_not_count_against_a_child(reporter, monkeypatch):
+    monkeypatch.setattr(limits, "Limit", functools.partial(limits.Limit, share=lambda: 0))
+    monkeypatch.setattr(limits, "POLL_SECONDS", INSTANT)
+    assert reporter.wait_for(lambda _: True, "a report", INSTANT) == 1
+    assert reporter.finish(INSTANT) == 2
+
+
+def test_a_child_that_has_a_cpu_still_times_out(reporter):
+    with pytest.raises(ReporterFailed, match="for a second report"):
+        reporter.wait_for(lambda report: report == 2, "a second report", INSTANT)
+
+
+def test_the_live_view_leaves_a_dead_child_for_the_rehearsal_to_report(bare_world, monkeypatch):
+    load = Load(bare_world, "http://127.0.0.1:1", 1, unknown_option=True)
+    with pytest.raises(ReporterFailed, match="exit code 2"):
+        load.start()
+    monkeypatch.setattr(threading.Thread, "start", lambda _: None)
+    output = io.StringIO()
+    view = Log(SimpleNamespace(world=bare_world, load=load, players=None), output)
+    refreshes = itertools.count()
+    monkeypatch.setattr(view._closed, "wait", lambda _: next(refreshes) > 0)
+    view._figures()
+    assert output.getvalue() == ""
