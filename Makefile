@@ -12,7 +12,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
 export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
 
-.PHONY: rehearse playground test gate test-seams test-full check audit unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
+.PHONY: rehearse playground test gate coverage test-seams test-full check audit unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
 
 rehearse:
 	@scripts/setup.sh rehearsal infra
@@ -23,17 +23,20 @@ playground:
 	@scripts/setup.sh rehearsal infra
 	@exec $(RUN)/quorumshift rehearse --playground
 
-# The checks, and meanwhile the gate.
+# The quick suite. Every worker collects all tests, so more than eight workers gain little.
+PARALLEL := -n auto --maxprocesses 8 --dist worksteal
 test:
 	@scripts/setup.sh rehearsal infra workflows dev
-	@exec $(MAKE) --no-print-directory -j 2 check gate
+	$(RUN)/pytest $(PARALLEL) $(ARGS)
 
-# The pure tests, every schedule that once found a bug, and two rehearsals.
-gate:
+gate: test
+
+# Line coverage of the quick suite, in the terminal and in build/coverage/html.
+coverage:
 	@scripts/setup.sh rehearsal infra workflows dev
-	@exec $(RUN)/python -m tests.parts $(ARGS) --gate
+	$(RUN)/pytest $(PARALLEL) --cov --cov-report term --cov-report html $(ARGS)
 
-# The other quick tests, and one with both real ends for each seam. It installs five servers and Chromium.
+# The extended suite: the rest of what CI runs. It installs five servers and Chromium.
 test-seams:
 	@scripts/setup.sh rehearsal infra workflows dev
 	@exec $(RUN)/python -m tests.parts $(ARGS) --seams
@@ -62,7 +65,7 @@ audit:
 # The tests that ARGS names, slow or not, in one process.
 unit:
 	@scripts/setup.sh rehearsal infra workflows dev
-	$(RUN)/pytest -rfEs $(if $(ARGS),$(ARGS),-m "not slow")
+	$(RUN)/pytest -rfEs --suite all $(if $(ARGS),$(ARGS),-m "not slow")
 
 # Changes the product in small ways, and fails for a change that no test notices and nobody explained.
 mutants:
@@ -93,11 +96,14 @@ golden:
 	$(RUN)/python -m tests.pages.failures
 	$(RUN)/python -m tests.pages.reference
 
-# After a change of what the functions' libraries are: what goes to Lambda, for those without a lock.
+# Run this after `uv lock`. It exports the locked versions for the Lambda layer and for pip users.
 libraries:
 	@scripts/setup.sh dev
 	@echo "# What the functions of some services need, as uv.lock has it: \`make libraries\` writes this file." > infra/packaging/libraries.txt
 	@$(RUN)/uv export --frozen --only-group functions --no-emit-project --no-header --no-annotate --quiet >> infra/packaging/libraries.txt
+	@echo "# Generated from uv.lock by \`make libraries\`. Install it with \`pip install --no-deps -r\`:" > requirements-dev.txt
+	@echo "# the list is complete, and the Step Functions SDK would otherwise pull in SageMaker." >> requirements-dev.txt
+	@$(RUN)/uv export --frozen --no-hashes --no-header --no-annotate --quiet >> requirements-dev.txt
 
 # The wheels of the three distributions. Those of another version would conflict in `dist/*.whl`.
 dist:

@@ -1,4 +1,4 @@
-"""What holds for every test. ``tests/parts`` decides which of them run side by side."""
+"""Settings and fixtures for every test. ``tests/suites.py`` decides which tests run."""
 
 from __future__ import annotations
 

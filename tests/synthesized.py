@@ -1,14 +1,15 @@
 """The templates that tests read, kept by content like a rehearsal's.
 
-One process synthesizes all of them for whoever asks first: the CDK takes longer to import than to
-synthesize. A configuration that a test needs besides is added here.
+The CDK takes several seconds to import and about one more for each configuration, so they are
+synthesized in two batches. The quick suite uses only ``_common``. Add any new configuration to
+``_variants``, and mark the tests that use it as ``extended``.
 """
 
 from __future__ import annotations
 
 import functools
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -199,19 +200,29 @@ def rehearsed_snaketron() -> dict[str, Any]:
 
 def synthesized(file: Path, overrides: Mapping[str, Any] = AS_IT_IS) -> Path:
     """The folder of the cloud assembly."""
-    described = _described()
-    return _folders()[described.index((file, dict(overrides)))]
+    wanted = (file, dict(overrides))
+    batch = _common if wanted in _common() else _variants
+    return _folders(batch)[batch().index(wanted)]
 
 
 @functools.cache
-def _described() -> list[Described]:
+def _common() -> list[Described]:
     return [
-        *((file, {}) for file in (*SHIPPED, ETCD)),
+        *((ETCD, changed) for changed in ({}, BY_ECS, ADOPTS_EVERYTHING)),
         (SNAKETRON, with_database(**SLACK_SECRET)),
+        (ADOPT, BASE_ON_DEMAND),
+        (ROLLING, {}),
+    ]
+
+
+@functools.cache
+def _variants() -> list[Described]:
+    return [
+        *((file, {}) for file in SHIPPED),
         (SNAKETRON, rehearsed_snaketron()),
-        *((ADOPT, changed) for changed in (BASE_ON_DEMAND, BY_ECS)),
-        *((ETCD, changed) for changed in (ADOPTS_EVERYTHING, OPEN_TO_GITHUB, GITHUB_REGISTERS)),
-        *((ETCD, changed) for changed in (WITHOUT_RECONCILE, SECURED, BY_ECS, MOVED)),
+        (ADOPT, BY_ECS),
+        *((ETCD, changed) for changed in (OPEN_TO_GITHUB, GITHUB_REGISTERS)),
+        *((ETCD, changed) for changed in (WITHOUT_RECONCILE, SECURED, MOVED)),
         (ETCD, {**MOVED, **ADOPTS_EVERYTHING}),
         *((ETCD, {**BY_ECS, **more}) for more in (SCALING, OWN, SLOWLY)),
         (ETCD, ADOPTED_FROM_ECS),
@@ -222,7 +233,7 @@ def _described() -> list[Described]:
         (ETCD, OF_AN_ACCOUNT),
         *((HTTP, BOOTSTRAPPED | more) for more in ({}, BY_ECS, BY_ECS | WITHOUT_RECONCILE)),
         *((SMALLEST, changed) for changed in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
-        *((ROLLING, changed) for changed in ({}, GUARDS_NINE, GUARDS_ONE)),
+        *((ROLLING, changed) for changed in (GUARDS_NINE, GUARDS_ONE)),
         *((ROLLING, changed) for changed in (READY_BY_HTTP, READY_BY_ECS)),
         *((ROLLING, changed) for changed in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
         (ROLLING, TEAM_TOPIC),
@@ -232,5 +243,5 @@ def _described() -> list[Described]:
 
 
 @functools.cache
-def _folders() -> list[Path]:
-    return assemblies(_described(), lambda text: print(text, file=sys.stderr))
+def _folders(batch: Callable[[], list[Described]]) -> list[Path]:
+    return assemblies(batch(), lambda text: print(text, file=sys.stderr))

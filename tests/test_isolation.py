@@ -8,6 +8,8 @@ import pytest
 
 from tests.config.files import ROOT
 
+pytestmark = pytest.mark.extended
+
 INNER = """
 import os
 import botocore.session

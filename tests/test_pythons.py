@@ -13,6 +13,8 @@ from packaging.version import Version
 
 from tests.config.files import ROOT
 
+pytestmark = pytest.mark.extended
+
 MINORS = range(11, 16)
 LINUX = [f"manylinux{tag}_x86_64" for tag in (1, 2010, 2014, *(f"_2_{n}" for n in range(5, 35)))]
 NEED_NO_WHEEL = {"pysyncobj", "stepfunctions", "pywin32"}

@@ -9,6 +9,8 @@ import pytest
 
 from quorumshift import registry
 
+pytestmark = pytest.mark.extended
+
 ROOT = Path(__file__).parents[1]
 ROOMS = {**registry.SERVERS, **registry.ENGINES}
 SELECTORS = {"dialect", "engine", "server", "server_kind", "kind"}

@@ -1,4 +1,4 @@
-# The gate and the seams: the same commands as on a developer's machine.
+# The checks, the quick suite and the extended suite: the same commands as in .ci/run.
 name: ci
 
 on:
@@ -20,7 +20,7 @@ jobs:
       matrix:
         python: ["3.11", "3.15"]
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     permissions:
       contents: read # to check the code out
     steps:
@@ -31,18 +31,27 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
       - run: python -m venv .venv # or scripts/which_python.py may prefer the system's
+      - run: make check
       - run: make test
+      - name: Extended tests that need no extra server # the seams job runs them on the oldest Python
+        if: matrix.python != '3.11'
+        run: |
+          make test-seams ARGS=unit
+          make test ARGS="--suite extended -m seam tests/rehearsal/test_rolling.py"
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: failure()
         with:
           name: logs-${{ matrix.python }}
-          path: build/test-logs
+          path: |
+            build/test-logs
+            /tmp/pytest-of-*/**/*.log
+            /tmp/quorumshift-rehearsal-*/**/*.log
 
   seams:
     name: make test-seams
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    # scripts/servers.sh needs Debian and conda, and a rehearsal needs user namespaces.
+    timeout-minutes: 45
+    # scripts/servers.sh needs Debian and conda, and some servers need user namespaces.
     container:
       image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] it has no secret
       options: --init --privileged

@@ -34,7 +34,7 @@ jobs:
           - mongodb
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    # scripts/servers.sh needs Debian and conda, and a rehearsal needs user namespaces.
+    # scripts/servers.sh needs Debian and conda, and some servers need user namespaces.
     container:
       image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] it has no secret
       options: --init --privileged

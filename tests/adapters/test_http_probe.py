@@ -33,6 +33,7 @@ class Site(BaseHTTPRequestHandler):
             self.send_header("Connection", "Upgrade")
             self.send_header("Sec-WebSocket-Accept", base64.b64encode(digest).decode())
             self.end_headers()
+            self.close_connection = True  # what follows an upgrade isn't HTTP
             return
         if self.path == "/silent":
             self.rfile.read()  # until the client gives up

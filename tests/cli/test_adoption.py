@@ -19,6 +19,8 @@ from quorumshift.cli.main import main
 from quorumshift.config import load
 from tests.cli.accounts import ACCOUNT, CODEDEPLOY, ECS, REGION, TRAITS, Account, Trait
 
+pytestmark = pytest.mark.extended
+
 
 def run(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
     out, err = io.StringIO(), io.StringIO()

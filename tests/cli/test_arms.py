@@ -11,6 +11,8 @@ from quorumshift_rehearsal.result import Result
 from tests.report.matching import fitting
 from tests.report.test_side_by_side import BAD, GOOD
 
+pytestmark = pytest.mark.extended
+
 Arms = dict[str, tuple[int, Result | None]]
 
 

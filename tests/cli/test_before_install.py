@@ -14,6 +14,8 @@ from tests.cli.accounts import REGION
 from tests.cli.test_adoption import run
 from tests.install.account import GuardedAccount
 
+pytestmark = pytest.mark.extended
+
 ARGUMENTS = {
     **dict.fromkeys(("deploy", "rollback", "resume", "install", "uninstall"), "--yes"),
     "plan": "--output json",

@@ -4,6 +4,8 @@ import pytest
 
 from quorumshift.cli.main import parser
 
+pytestmark = pytest.mark.extended
+
 OPTIONS = {
     "unlock --for": "seconds",
     "wait true --timeout": "timeout",

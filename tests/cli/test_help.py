@@ -10,6 +10,8 @@ import pytest
 from quorumshift.cli.main import COMMANDS, REHEARSE, main, parser
 from quorumshift.domain.deployment.strategy import parse_strategy
 
+pytestmark = pytest.mark.extended
+
 WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema", "manual", "policy"}
 """They write files or a script, so they have no form of the result."""
 SLOW = ("boto3", "botocore", "rich", "quorumshift.config.raft", "quorumshift_rehearsal")

@@ -19,6 +19,8 @@ from quorumshift.names import GUARDS, Names
 from tests.adapters.aws.api import refusal
 from tests.crash.rolling.world import RollingWorld
 
+pytestmark = pytest.mark.extended
+
 PAGE = 30
 
 

@@ -16,6 +16,8 @@ import pytest
 
 from quorumshift.cli.live_page import LivePage, _Server
 
+pytestmark = pytest.mark.extended
+
 
 def act(action: str) -> str:
     if action != "stop":

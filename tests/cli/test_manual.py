@@ -6,6 +6,8 @@ from quorumshift.cli.commands.manual import MOVED, pages, sections
 from quorumshift.cli.main import main
 from tests.pages.blocks import ROOT
 
+pytestmark = pytest.mark.extended
+
 RELEASED = {
     f"{file.parent.name}/{line.split()[0]}": line.split()
     for file in sorted(ROOT.glob("tests/releases/*/manual.txt"))

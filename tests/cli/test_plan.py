@@ -25,6 +25,8 @@ from tests.domain import cases
 from tests.domain.strategies import fleet
 from tests.report.matching import fitting
 
+pytestmark = pytest.mark.extended
+
 CASES = cases.TESTDATA / "handover"
 USUAL = {"tolerance": 1, "minimumVoters": 3, "bakeBeforeMajority": False, "allowUnlocked": False}
 UNSAFE = {

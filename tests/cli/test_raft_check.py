@@ -22,6 +22,8 @@ from tests.servers.bench import persist, until
 from tests.servers.http.admin_api import COMPLETE
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, HttpBench, serve
 
+pytestmark = pytest.mark.extended
+
 DEAF = 3
 """Which address outside is of a node that never starts."""
 BRIEFLY = ("--change", "--patience", "2")

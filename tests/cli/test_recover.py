@@ -26,6 +26,8 @@ from tests.crash.scripted import B1, B2, B3, G1
 from tests.report.matching import fitting
 from tests.usecases.test_recovering import MemoryRestart, MemorySnapshots
 
+pytestmark = pytest.mark.extended
+
 HANDLERS = {"sample-recover": recover.handler, "sample-save-snapshot": save_snapshot.handler}
 CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 90_000)
 

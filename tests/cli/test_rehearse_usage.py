@@ -9,6 +9,8 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift_rehearsal.samples import ETCD
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(
     ("arguments", "says"),

@@ -24,6 +24,8 @@ from tests.usecases.test_between_deployments import quiet, reconcile
 from tests.usecases.test_iterations import POLICY
 from tests.usecases.test_replacing import finish, replacing
 
+pytestmark = pytest.mark.extended
+
 
 class Scene:
     """``meanwhile``: what happens while the command pauses. ``stale``: so many looks do not show

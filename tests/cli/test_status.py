@@ -16,6 +16,8 @@ from tests.adapters.aws.api import Api, refusal
 from tests.engines.rolling.terminal import terminal
 from tests.sample import REPOSITORY
 
+pytestmark = pytest.mark.extended
+
 PAIR: dict[str, Any] = {"prodTrafficRoute": {"listenerArns": ["arn:production"]}}
 
 

@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.extended
+
 SAID = "refused \x1b[2J\x9b1m\u202e\r\n::error::forged\n##[error]forged"
 _THROW = f"""
 import runpy, sys, threading

@@ -7,6 +7,8 @@ import pytest
 from tests.crash.faults import read
 from tests.crash.world import FIRST, World
 
+pytestmark = pytest.mark.extended
+
 ENGINES = pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 
 

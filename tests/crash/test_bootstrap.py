@@ -20,6 +20,8 @@ from tests.crash.bootstrap import (
 from tests.crash.faults import read
 from tests.crash.world import BEGAN
 
+pytestmark = pytest.mark.extended
+
 PHASES = {
     "tasks first": ((), 0, 6, {}),
     "functions first": ((), 8, 5, {"tasks_first": False}),

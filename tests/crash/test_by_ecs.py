@@ -14,6 +14,8 @@ from tests.crash.faults import read
 from tests.crash.source import SOURCE
 from tests.crash.world import BEGAN, World
 
+pytestmark = pytest.mark.extended
+
 SCHEDULES = 240
 PARTS = 6
 

@@ -5,6 +5,8 @@ import pytest
 from tests.crash.copies import DAMAGED, WHOLE, WithCopies
 from tests.crash.world import FIRST, World
 
+pytestmark = pytest.mark.extended
+
 
 class BlueGreen(WithCopies, World):
     after_the_checks = staticmethod(lambda: None)

@@ -12,6 +12,8 @@ from tests.crash.rolling.world import retirement
 from tests.crash.world import BEGAN, World
 from tests.sample import SETTINGS
 
+pytestmark = pytest.mark.extended
+
 DAY = 86_400
 
 

@@ -33,6 +33,8 @@ from tests.crash.recording import LATENCY, Call
 from tests.crash.verdict import Wrong, judge
 from tests.crash.world import BEGAN, Ran, World
 
+pytestmark = pytest.mark.extended
+
 SCHEDULES = 2000
 PARTS = 20
 SINGLES: dict[str, Callable[[], Iterator[Schedule]]] = {

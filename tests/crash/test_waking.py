@@ -7,6 +7,8 @@ import pytest
 from tests.crash.faults import read
 from tests.crash.world import World
 
+pytestmark = pytest.mark.extended
+
 
 def ran(faults: str, engine: str = "codedeploy") -> World:
     world = World(read(faults), engine=engine, strict=True)

@@ -43,6 +43,8 @@ from tests.doctor.pages import DENIED, MAPS, SINGLE, case, changed
 from tests.doctor.spoilt import SPOILT, balanced, container, listener, routed, service, task_set
 from tests.domain.cluster_builder import cluster
 
+pytestmark = pytest.mark.extended
+
 Found = dict[str, Check]
 
 

@@ -60,6 +60,8 @@ from tests.domain.cluster_builder import cluster
 from tests.infra.template import stacks
 from tests.synthesized import ETCD, ROLLING, synthesized
 
+pytestmark = pytest.mark.extended
+
 
 def test_the_file_is_named_with_what_it_adopts() -> None:
     cases = {"adopted": case({}, adopt={"vpc": "vpc-1", "cluster": True})}

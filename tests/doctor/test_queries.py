@@ -54,6 +54,8 @@ from tests.doctor.pages import judged
 from tests.doctor.spoilt import container, task_set
 from tests.domain.cluster_builder import cluster
 
+pytestmark = pytest.mark.extended
+
 shifting = service_deployments.service
 
 REGION = "us-east-1"

@@ -11,6 +11,8 @@ from tests.config.files import refusal
 from tests.infra.template import Template, merged
 from tests.synthesized import ADOPTS_EVERYTHING, BY_ECS, ETCD, MOVED, OF_AN_ACCOUNT, synthesized
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def ruled():

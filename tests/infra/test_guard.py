@@ -69,6 +69,7 @@ def needed_by(template, name):
     return found
 
 
+@pytest.mark.extended
 @ADOPTED
 def test_an_adopted_cluster_gets_one_small_stack_that_defines_nothing_of_the_services(keys):
     (stack,) = stacks(synthesized(ROLLING, keys)).values()
@@ -93,6 +94,7 @@ def test_the_manual_counts_the_resources_of_a_guard():
     assert f" {kinds[ROLE]} roles" in page
 
 
+@pytest.mark.extended
 @ADOPTED
 def test_one_permission_lets_each_rule_invoke_its_function(keys):
     template = guard(keys)
@@ -106,6 +108,7 @@ def test_one_permission_lets_each_rule_invoke_its_function(keys):
         assert [target["Arn"] for target in rule["Targets"]] == [one["FunctionName"]]
 
 
+@pytest.mark.extended
 def test_the_longest_policies_and_event_patterns_are_within_the_quotas():
     template = guard(GUARDS_NINE)
     roles, rules = template.of(ROLE).values(), template.of("AWS::Events::Rule").values()
@@ -113,6 +116,7 @@ def test_the_longest_policies_and_event_patterns_are_within_the_quotas():
     assert max(len(as_text(template, one["EventPattern"])) for one in rules) <= 2_048
 
 
+@pytest.mark.extended
 def test_only_what_the_configuration_uses_is_created():
     static, managed, largest = guard(), guard(GUARDS_ONE), guard(GUARDS_NINE)
     assert {"observe", "reconcile", "keep"} <= functions(static).keys()
@@ -126,6 +130,7 @@ def test_only_what_the_configuration_uses_is_created():
     assert schedules == [2, 4]
 
 
+@pytest.mark.extended
 def test_s3_expires_no_daily_snapshot_and_the_function_can_delete_no_other():
     template = guard(GUARDS_NINE)
     rules = template.one("AWS::S3::Bucket")["LifecycleConfiguration"]["Rules"]
@@ -135,6 +140,7 @@ def test_s3_expires_no_daily_snapshot_and_the_function_can_delete_no_other():
     assert deletable.endswith("/daily/*")
 
 
+@pytest.mark.extended
 def test_the_teams_group_only_admits_the_functions_and_not_even_that_if_they_have_a_group():
     template = guard()
     rule = template.one("AWS::EC2::SecurityGroupIngress")
@@ -220,6 +226,7 @@ def test_the_grants_cover_all_services_and_the_evidence():
     assert deploys["iam:PassRole"] == ["arn:aws:iam::123456789012:role/zk-execution"]
 
 
+@pytest.mark.extended
 @ADOPTED
 def test_every_function_may_write_to_its_log_and_no_statement_lacks_a_resource(keys):
     template = guard(keys)
@@ -230,6 +237,7 @@ def test_every_function_may_write_to_its_log_and_no_statement_lacks_a_resource(k
     assert all(as_list(one["Resource"]) for _, one in template.statements())
 
 
+@pytest.mark.extended
 def test_one_execution_pings_every_function_that_may_be_idle():
     template = guard(GUARDS_NINE)
     machines = {one["StateMachineName"]: one for one in template.of(MACHINE).values()}
@@ -242,6 +250,7 @@ def test_one_execution_pings_every_function_that_may_be_idle():
     assert left == ["nine-keep"]
 
 
+@pytest.mark.extended
 @ADOPTED
 def test_whatever_can_lock_is_deleted_before_the_locks_are_released(keys):
     template = guard(keys)
@@ -255,6 +264,7 @@ def test_whatever_can_lock_is_deleted_before_the_locks_are_released(keys):
         assert locks in needed_by(template, name), name
 
 
+@pytest.mark.extended
 def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_balancer():
     assembly = synthesized(SMALLEST, CREATED_ROLLING)
     template = Template(merged(assembly))
@@ -287,6 +297,7 @@ def test_each_alarm_sends_its_all_clear_where_it_sends_the_alarm():
     assert {alarm["OKActions"] == alarm["AlarmActions"] for alarm in alarms} == {True}
 
 
+@pytest.mark.extended
 def test_the_topic_of_the_team_gets_all_messages_and_is_not_changed():
     template = guard(TEAM_TOPIC)
     arn = "arn:aws:sns:us-east-1:123456789012:platform-alerts"

@@ -283,6 +283,7 @@ def plain_variables(template: Template):
             yield one["Name"], one["Value"]
 
 
+@pytest.mark.extended
 @EVERY_SHIPPED
 def test_no_secret_can_be_read_in_the_console_and_no_key_lives_long(path) -> None:
     template = Template(merged(synthesized(path)))
@@ -296,6 +297,7 @@ def test_no_secret_can_be_read_in_the_console_and_no_key_lives_long(path) -> Non
         assert not SECRET_LIKE.search(name) or template.text(value) in names, name
 
 
+@pytest.mark.extended
 @EVERY_SHIPPED
 def test_no_role_can_list_the_other_services_of_the_account(path) -> None:
     actions = granted_to_any(Template(merged(synthesized(path))))

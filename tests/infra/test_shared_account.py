@@ -29,11 +29,13 @@ app.synth()
 """
 
 
+@pytest.mark.extended
 def test_a_teams_tag_takes_the_place_of_ours_in_another_case():
     assert stack({}).tags == {"service": "keeper", "environment": "prod"}
     assert stack(IN_A_COMPANY).tags == IN_A_COMPANY["environment.tags"]
 
 
+@pytest.mark.extended
 def test_the_bucket_of_terraform_keeps_its_name_whatever_the_tags(tmp_path):
     write_module(synthesized(ROLLING, IN_A_COMPANY), tmp_path)
     assert 'bucket_prefix = "staging-guard-"' in (tmp_path / "main.tf").read_text()
@@ -65,6 +67,7 @@ def test_tags_that_aws_would_refuse_are_refused_in_the_file(keys, says):
         load(ROLLING, {"environment.tags": dict.fromkeys(keys, "any")})
 
 
+@pytest.mark.extended
 def test_names_for_the_whole_account_have_the_region_only_if_the_file_says_so():
     def names(keys):
         return [

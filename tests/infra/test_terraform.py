@@ -31,6 +31,7 @@ def test_the_template_is_the_cdks_with_the_modules_bucket(tmp_path):
     assert named == uploaded == {file.name for file in assets.iterdir()}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("text", "more", "says"),
     [

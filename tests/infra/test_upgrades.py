@@ -11,6 +11,7 @@ from tests.releases.test_promises import RECORDS, promised
 from tests.synthesized import LAUNCHED, synthesized
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("release", sorted(RECORDS))
 def test_no_output_of_a_release_is_gone(template, release):
     """Since 0.2.0 the recorded sample runs under the launcher."""

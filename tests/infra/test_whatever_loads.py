@@ -32,6 +32,7 @@ def test_a_file_is_refused_or_reaches_the_functions(file, changes):
     assert Settings.read(given.environment()) == given
 
 
+@pytest.mark.extended
 def test_the_longest_names_synthesize():
     template = Template(merged(synthesized(SMALLEST, AT_THE_LIMITS)))
     assert template.one("AWS::SNS::Topic")["DisplayName"] == f"Deployments of {'s' * 85}"

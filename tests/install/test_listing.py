@@ -19,6 +19,8 @@ from tests.crash.rolling.world import HANG
 from tests.engines.rolling.accounts import RollingAccount
 from tests.engines.rolling.terminal import terminal
 
+pytestmark = pytest.mark.extended
+
 
 def rows(at, *more):
     """The world has no threads, so the guards are read one after the other."""

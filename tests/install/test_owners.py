@@ -14,6 +14,8 @@ from tests.cli.accounts import REGION
 from tests.cli.test_adoption import run
 from tests.install.account import GuardedAccount
 
+pytestmark = pytest.mark.extended
+
 SYNTHESIZES = 77
 """What ``install`` ends with here once nothing has refused it."""
 APPROVES = ("[deployment]\n", '[deployment]\napprove = ["before-handover"]\n')

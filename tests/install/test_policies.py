@@ -26,6 +26,8 @@ from tests.cli.test_adoption import run
 from tests.install.account import GuardedAccount
 from tests.install.test_template import stack
 
+pytestmark = pytest.mark.extended
+
 PREFIX = "arn:aws::us-east-1:123456789012:"
 KEYS = [{}, synthesized.GUARDS_ONE, synthesized.GUARDS_NINE, synthesized.IN_A_COMPANY]
 ROLE = {"adopt.task_role": "arn:aws:iam::123456789012:role/task"}

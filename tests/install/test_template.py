@@ -38,6 +38,7 @@ def properties(keys, kind=""):
     return [one.get("Properties", {}) for one in resources if one["Type"].endswith(kind)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("keys", [{}, GUARDS_ONE, GUARDS_NINE, READY_BY_HTTP, IN_A_COMPANY])
 def test_the_stack_says_what_it_guards_and_keeps_its_configuration(keys):
     written = load(ROLLING, keys)
@@ -62,6 +63,7 @@ def test_in_an_earlier_release_the_ids_tell_the_teams_own_app():
     assert [(one.stored, one.in_own_app) for one in found] == [("", False), ("", True)]
 
 
+@pytest.mark.extended
 def test_two_guards_of_services_with_the_same_names_share_no_name_and_no_metric():
     def names(keys):
         each = properties(keys)
@@ -74,6 +76,7 @@ def test_two_guards_of_services_with_the_same_names_share_no_name_and_no_metric(
     assert earlier & names(IN_A_COMPANY) == set()
 
 
+@pytest.mark.extended
 def test_the_functions_are_admitted_to_the_group_of_each_node():
     rules = properties(IN_A_COMPANY, "SecurityGroupIngress")
     opened = sorted(one["GroupId"] for one in rules if one["FromPort"] == 2379)
@@ -86,6 +89,7 @@ def test_a_log_that_an_earlier_guard_has_left_is_used_and_not_created():
     assert (gone.startswith("Evidence"), gone in json.dumps(without)) == (True, False)
 
 
+@pytest.mark.extended
 def test_a_companys_tags_role_and_key_reach_aws():
     environment = load(ROLLING, IN_A_COMPANY).environment
     s3 = Api("s3", list_objects_v2=refusal("NoSuchBucket"), create_bucket={}, put_object={})

@@ -8,6 +8,8 @@ import pytest
 
 from tests.launcher.tasks import PYTHON, launched, run
 
+pytestmark = pytest.mark.extended
+
 VERSION = 'case "$*" in *--version) echo "etcd Version: %s"; exit;; esac'
 
 

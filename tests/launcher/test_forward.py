@@ -16,6 +16,8 @@ from quorumshift.servers.etcd.launcher.client import Gateway, Leader, NoAnswer, 
 from quorumshift.servers.etcd.launcher.proxy import Proxy
 from tests.launcher.tasks import b64, call, get, launched, put
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):

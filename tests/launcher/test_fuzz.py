@@ -18,6 +18,8 @@ import pytest
 from tests.launcher.tasks import b64, call, get, launched, put
 from tests.rehearsal.fleet import control, until
 
+pytestmark = pytest.mark.extended
+
 MB = 1 << 20
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST_STREAM, SETTINGS, CONTINUATION = 0, 1, 3, 4, 9

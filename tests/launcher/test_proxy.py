@@ -24,6 +24,8 @@ from quorumshift.servers.etcd.launcher.proxy import Proxy
 from tests.launcher.tasks import b64, call, etcdctl, get, launched, put, run
 from tests.rehearsal.fleet import change, leader, status, until
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def outside(tmp_path_factory):

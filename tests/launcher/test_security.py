@@ -11,6 +11,8 @@ import pytest
 from tests.launcher.tasks import call, etcdctl, get, launched, put, run
 from tests.rehearsal.fleet import PEERS, until
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def authority(tmp_path):

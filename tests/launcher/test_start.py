@@ -12,6 +12,8 @@ from quorumshift.servers.etcd.launcher.member import Start, admission
 from tests.launcher.tasks import PYTHON, call, get, launched, put, run
 from tests.rehearsal.fleet import change, control, leader, members, status, until
 
+pytestmark = pytest.mark.extended
+
 VOTER = Member("1", "first", "10.0.0.1", learner=False)
 
 

@@ -14,6 +14,8 @@ import pytest
 from tests.pages.blocks import Block, blocks, commands, in_sentences
 from tests.pages.programs import refusal
 
+pytestmark = pytest.mark.extended
+
 ALL = list(blocks())
 LANGUAGES = {"console", "hcl", "sh", "text", "toml", "python", "yaml", "json", "mermaid"}
 """``console``: see test_output.py. ``mermaid``: workflow.py draws it.

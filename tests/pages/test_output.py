@@ -23,6 +23,8 @@ from tests.pages.blocks import ROOT, blocks, is_excerpt, shown
 from tests.pages.playground import CLUSTER, GUARD, like_the_playground, playground
 from tests.servers.declared.test_nodes import serving
 
+pytestmark = pytest.mark.extended
+
 
 def before_the_guard(lines, folder):
     """Three services with ECS's default percentages."""

@@ -26,6 +26,8 @@ from tests.engines.rolling.terminal import ADDRESS
 from tests.pages.blocks import ROOT
 from tests.pages.failures import FAILURES, GOLDEN, after, messages, told
 
+pytestmark = pytest.mark.extended
+
 PAGE = ROOT / "docs" / "reference" / "troubleshooting.md"
 OF_COMMANDS = {"InvalidConfiguration", "ObservationFailed"}
 """They end a command, which prints the whole message."""

@@ -1,6 +1,6 @@
-"""Runs the gate, the seams, some parts, or all of them.
+"""Runs the extended suite, some parts, or all tests.
 
-python -m tests.parts --gate
+python -m tests.parts --seams
 python -m tests.parts nats consul
 """
 
@@ -17,6 +17,7 @@ from pathlib import Path
 
 from tests.parts.running import OUTPUT, Result, collect, run
 from tests.parts.table import PARTS, Job, jobs_of
+from tests.suites import EXTENDED
 
 LOGS = Path("build", "test-logs")
 
@@ -27,7 +28,7 @@ def main() -> int:
     jobs = _chosen(options)
     parts = dict.fromkeys(job.part for job in jobs)
     programs = sorted({name for part in parts for name in PARTS[part]})
-    if programs and not options.gate and subprocess.call(["scripts/servers.sh", *programs]):
+    if programs and subprocess.call(["scripts/servers.sh", *programs]):
         sys.exit(f"no test has run: they need {', '.join(programs)}")
     for part in parts:
         shutil.rmtree(LOGS / part, ignore_errors=True)
@@ -44,9 +45,7 @@ def main() -> int:
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.parts")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"of {', '.join(PARTS)}")
-    tier = parser.add_mutually_exclusive_group()
-    tier.add_argument("--gate", action="store_true", help="only the tests of `make test`")
-    tier.add_argument("--seams", action="store_true", help="only those of `make test-seams`")
+    parser.add_argument("--seams", action="store_true", help="only the extended suite")
     parser.add_argument(
         "--cores",
         type=int,
@@ -63,10 +62,8 @@ def _options() -> argparse.Namespace:
 
 def _chosen(options: argparse.Namespace) -> list[Job]:
     cases = collect()
-    if options.gate:
-        cases = [case for case in cases if case.is_in_gate]
     if options.seams:
-        cases = [case for case in cases if case.is_seam]
+        cases = [case for case in cases if case.suite == EXTENDED]
     jobs = [job for job in jobs_of(cases) if job.part in (options.parts or PARTS)]
     return jobs or sys.exit("no test was chosen; tests/parts/table.py says which a part has")
 

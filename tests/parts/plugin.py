@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from awsstage.core.processes import die_with_parent
+from tests.suites import fail_unexpected_skip
 
 WANTED, OUTCOMES = "wanted.json", "outcomes.jsonl"
 """The files in a job's folder: the ids of its tests, and a line for each outcome."""
@@ -47,8 +48,7 @@ def pytest_runtest_makereport(item):
     report = yield
     expected = hasattr(report, "wasxfail")
     why = report.longrepr[2] if report.skipped and not expected else ""
-    if why and not item.get_closest_marker("may_skip"):
-        report.outcome, report.longrepr = "failed", f"{why}; it lacks the mark may_skip"
+    fail_unexpected_skip(item, report)
     if report.when == "call" or not report.passed:
         outcome = "xfailed" if expected and report.skipped else report.outcome
         with (item.config.getoption("job") / OUTCOMES).open("a") as file:

@@ -33,7 +33,7 @@ _MEASURED_SECONDS = 2.0
 def collect() -> list[Case]:
     """Return all tests. Exits with pytest's output if a file cannot be collected."""
     with tempfile.NamedTemporaryFile() as file:
-        command = [*PYTEST, "--collect-only", "-qq", f"--list-to={file.name}"]
+        command = [*PYTEST, "--collect-only", "-qq", "--suite=all", f"--list-to={file.name}"]
         ran = subprocess.run(command, capture_output=True, text=True)
         if ran.returncode:
             sys.exit(ran.stdout + ran.stderr)

@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from tests.suites import suite_of
+
 PARTS = {
     "unit": (),
     "simulation": (),
@@ -34,41 +36,6 @@ PARTS = {
 BACKGROUND = 0.0
 """The share of a job in virtual time, which takes whatever the others leave."""
 
-_BEYOND_THE_GATE = (
-    # They start processes, or listen on sockets.
-    "packages/",
-    "tests/launcher/",
-    "tests/parts/",
-    "tests/rehearsal/",
-    "tests/servers/",
-    "tests/terminal/test_every_command.py",
-    "tests/wheels/",
-    # They run whole commands.
-    "tests/cli/",
-    "tests/doctor/",
-    "tests/install/",
-    "tests/engines/rolling/test_adoption.py",
-    "tests/engines/rolling/test_commands.py",
-    # They simulate whole deployments, and list no seed that has found a bug.
-    "tests/engines/rolling/test_every_node.py",
-    "tests/engines/rolling/test_gates.py",
-    "tests/engines/rolling/test_action_log.py",
-    "tests/engines/rolling/test_backups.py",
-    "tests/engines/rolling/test_estimate.py",
-    "tests/engines/rolling/test_observer_pages.py",
-    "tests/engines/rolling/test_observing.py",
-    "tests/engines/rolling/test_pager_",
-    "tests/engines/rolling/test_paging.py",
-    "tests/engines/rolling/test_waiting",
-    "tests/engines/rolling/test_going_back.py",
-    "tests/crash/rolling/test_added_containers.py",
-    "tests/engines/rolling/test_waiting_action.py",
-    "tests/crash/rolling/test_copies.py",
-    "tests/crash/rolling/test_declared.py",
-    "tests/crash/test_bootstrap.py",
-)
-"""The quick tests that ``make test`` leaves to ``make test-seams``."""
-
 
 class Case(NamedTuple):
     """A collected test. ``marks`` also has ``seam:NAME`` for each of its seams, and ``aws`` if it
@@ -87,14 +54,8 @@ class Case(NamedTuple):
         return not self.marks & {"slow", "seam", "aws"}
 
     @property
-    def is_in_gate(self) -> bool:
-        """Whether ``make test`` runs it."""
-        return "gate" in self.marks or (self.is_unit and not self.id.startswith(_BEYOND_THE_GATE))
-
-    @property
-    def is_seam(self) -> bool:
-        """Whether ``make test-seams`` runs it."""
-        return not self.is_in_gate and ("seam" in self.marks or "slow" not in self.marks)
+    def suite(self) -> str:
+        return suite_of(self.marks)
 
 
 def together(case: Case) -> str:
@@ -177,6 +138,7 @@ OTHERS = (
     ),
     Row("etcd", r"^tests/(launcher/|servers/(etcd/|test_contract))", 0.5),
     Row("etcd", r"^tests/rehearsal/test_(load|members_api|observer|peer_relay)\.py", 0.5),
+    Row("etcd", r"^tests/rehearsal/test_plain_container", 0.5),
     Row("packages", r"^tests/wheels/", 1, together),
     Row("packages", r"^tests/(infra|cli|parts|report/web)/|/test_(starters|synthesis|toy)\.py", 1),
     Row("aws", r"^packages/awsstage/awsstage_tests/test_[a-l]", 0.5, together),

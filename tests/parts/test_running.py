@@ -11,6 +11,8 @@ from tests.parts.machine import free_seconds, next_job
 from tests.parts.running import OUTPUT, run
 from tests.parts.table import BACKGROUND, Case, Job
 
+pytestmark = pytest.mark.extended
+
 
 def job(cores, *names):
     return Job(

@@ -9,6 +9,7 @@ from quorumshift.registry import ENGINES, SERVERS
 from tests.config.files import ROOT
 from tests.parts.running import collect
 from tests.parts.table import OTHERS, PARTS, UNIT, jobs_of, row_of
+from tests.suites import EXTENDED, QUICK, SLOW
 
 pytestmark = pytest.mark.seam("parts")
 
@@ -40,18 +41,23 @@ def test_no_row_is_unused(cases):
 
 
 def test_each_seam_is_in_a_quick_run(cases):
-    marks = {mark for case in cases if case.is_in_gate or case.is_seam for mark in case.marks}
+    marks = {mark for case in cases if case.suite != SLOW for mark in case.marks}
     assert {f"seam:{name}" for name in SEAMS} - marks == set()
 
 
-def test_the_gate_has_the_schedules_that_found_bugs_and_both_main_jobs(cases):
-    gate = [case for case in cases if case.is_in_gate]
+def test_ci_runs_the_schedules_that_found_bugs_and_both_deployment_modes(cases):
+    in_ci = [case for case in cases if case.suite != SLOW]
     bad_days = [case for case in cases if re.search(r"bad_day\[", case.id)]
     assert bad_days
-    assert set(bad_days) <= set(gate)
-    assert {row_of(case).part for case in gate} == {"unit", "blue-green", "rolling"}
+    assert set(bad_days) <= set(in_ci)
+    assert {row_of(case).part for case in in_ci} >= {"blue-green", "rolling"}
+
+
+def test_the_quick_suite_has_one_end_to_end_deployment(cases):
+    heavy = [case for case in cases if case.suite == QUICK and not case.is_unit]
+    assert [row_of(case).part for case in heavy] == ["blue-green"]
 
 
 def test_the_seams_install_five_servers_and_a_browser(cases):
-    needed = {name for case in cases if case.is_seam for name in PARTS[row_of(case).part]}
+    needed = {name for case in cases if case.suite == EXTENDED for name in PARTS[row_of(case).part]}
     assert needed == {"zookeeper", "nats", "consul", "nomad", "vault", "chromium"}

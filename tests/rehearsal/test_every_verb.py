@@ -585,7 +585,7 @@ ANSWER = f"--at --comment --initiator {USUAL}"
 SEAM = (pytest.mark.seam("command", "codedeploy"),)
 
 STEPS = (
-    Step(the_rehearsal_has_deployed, marks=(*SEAM, pytest.mark.gate)),
+    Step(the_rehearsal_has_deployed, marks=(*SEAM, pytest.mark.quick)),
     Step(
         while_nothing_runs,
         uses=(

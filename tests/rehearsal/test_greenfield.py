@@ -5,12 +5,16 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from quorumshift.config import Adopt, load
 from quorumshift_rehearsal.greenfield import greenfield
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.synthesis import ROOT
 from tests.config.test_adopt import ALL
 from tests.config.test_rules import CERTIFICATE
+
+pytestmark = pytest.mark.extended
 
 ADOPT = ROOT / "examples" / "adopt" / "quorumshift.toml"
 ETCD = ROOT / "examples" / "http" / "quorumshift.toml"

@@ -182,6 +182,7 @@ def test_a_lost_reply_is_one_of_a_step_that_was_done(
     assert (first.failed, second.failed) == (True, False)
 
 
+@pytest.mark.extended
 def test_a_changed_stack_changes_the_service_and_its_task_definition() -> None:
     """Either alone would begin no deployment."""
     template = merged(synthesized(ETCD.configuration, BY_ECS))

@@ -3,6 +3,10 @@
 import subprocess
 import sys
 
+import pytest
+
+pytestmark = pytest.mark.extended
+
 PROGRAM = """
 import signal, sys, threading, time
 from quorumshift.cli.signals import heed

@@ -28,6 +28,8 @@ from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.reporting import ReporterFailed
 from tests.rehearsal.fleet import running, until
 
+pytestmark = pytest.mark.extended
+
 # The counts
 
 

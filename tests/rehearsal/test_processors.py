@@ -15,12 +15,15 @@ from quorumshift_rehearsal.samples import SNAKETRON
 
 def test_all_but_waiting_counts_on_the_usable_processors(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr("os.sched_getaffinity", lambda _: {1})
+    monkeypatch.setattr("quorumshift_rehearsal.processors.cpu_quota", lambda: 4)
     stat = tmp_path / "stat"
     stat.write_text("cpu0 0 0 0 0 0 0 0 0 0 0\ncpu1 900 0 100 5000 10 0 0 0 0 0\n")
     processors = Processors(stat)
     assert processors.busy_percent() == 0
     stat.write_text("cpu0 0 0 0 100 0 0 0 0 0 0\ncpu1 950 5 110 5020 15 2 3 5 40 0\n")
     assert processors.busy_percent() == 75
+    monkeypatch.setattr("quorumshift_rehearsal.processors.cpu_quota", lambda: 0.75)
+    assert processors.busy_percent() == 100
 
 
 @pytest.mark.parametrize(

@@ -23,6 +23,8 @@ from tests.rehearsal.quick import quick
 from tests.rehearsal.test_rehearsal import COMMAND
 from tests.synthesized import ETCD as OWN_SUPERVISOR
 
+pytestmark = pytest.mark.extended
+
 
 def options(file, fault=None, command=()):
     return Options(3, 20, 50, 60.0, fault and parse_fault(fault), file, command=command)

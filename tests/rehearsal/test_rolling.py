@@ -17,6 +17,8 @@ from quorumshift_rehearsal.rolling.shapes import SHAPES
 from tests.config.files import ROOT
 from tests.rehearsal.test_rehearsal import COMMAND
 
+pytestmark = pytest.mark.extended
+
 ROLLING = ["--engine", "rolling", "--service", "etcd", "--rate", "20"]
 PER_NODE, OUTSIDE = "--shape service-per-node", "--deployed-by outside"
 CRASHES = "twice during its bake|after it had got its vote|new tasks stopped"
@@ -34,7 +36,7 @@ def rehearse(arguments):
 @pytest.mark.parametrize(
     ("arguments", "code", "version", "cause"),
     [
-        pytest.param("", 0, "2", "", marks=(pytest.mark.seam("rolling"), pytest.mark.gate)),
+        pytest.param("", 0, "2", "", marks=pytest.mark.seam("rolling")),
         (f"{PER_NODE} --fault kill-blue-leader", 0, "2", ""),
         (f"{PER_NODE} --fault bad-image", 3, "1", "new tasks stopped"),
         (f"{PER_NODE} {OUTSIDE} --fault bad-image", 1, "1", "held"),

@@ -20,6 +20,8 @@ from quorumshift_rehearsal.rolling.shapes import ONE_SERVICE, SERVICE_PER_NODE
 from quorumshift_rehearsal.stock import NAMES, stock_server
 from tests.config.files import ROOT
 
+pytestmark = pytest.mark.extended
+
 ENDS = {
     "bad": ("RolledBack", "old"),
     "stopped": ("RolledBack", "old"),

@@ -17,6 +17,8 @@ import trustme
 from quorumshift.domain.errors import InvalidConfiguration, QuorumshiftError
 from quorumshift_rehearsal import synthesis
 
+pytestmark = pytest.mark.extended
+
 ROOT = Path(__file__).parents[2]
 CONFIG = ROOT / "examples" / "etcd" / "quorumshift.toml"
 SNAKETRON = ROOT / "quorumshift.toml"

@@ -37,6 +37,8 @@ from tests.guard.test_state import leaves
 from tests.releases import record
 from tests.releases.record import ROOT
 
+pytestmark = pytest.mark.extended
+
 RECORDS = {file.parent.name: file.parent for file in Path(__file__).parent.glob("*/interface.txt")}
 FORMAT_1, FORMAT_2 = "0.1.0-format-1", "0.1.0-format-2"
 LOST = {

@@ -155,6 +155,7 @@ def of_votes(document: dict[str, Any]) -> list[Event]:
     return [Event(n, 1.0, EventType.LEFT, state, document) for n, state in enumerate(RESULTS)]
 
 
+@pytest.mark.extended
 @settings(max_examples=60, deadline=None)
 @given(documents(), st.sampled_from(["RUNNING", "FAILED", "ABORTED"]))
 def test_a_document_of_any_shape_can_be_shown(document: dict[str, Any], status: str) -> None:

@@ -76,6 +76,7 @@ def _leaves(call: ast.Call, name: str) -> bool:
     return told and isinstance(call.func, ast.Attribute) and call.func.attr in ("write", "print")
 
 
+@pytest.mark.extended
 def test_every_output_goes_through_one_safe_function() -> None:
     found = list(written())
     assert len(found) > 15, "the search itself has gone wrong"

@@ -57,6 +57,7 @@ def test_three_nodes_fit(width: int) -> None:
     assert max(len(line) for line in page.splitlines()) <= width
 
 
+@pytest.mark.extended
 def test_many_nodes_are_split_into_several_grids() -> None:
     page = as_text(preview_handover(fleet(9, 9), Colour.GREEN, ETCD, Policy()), 100)
     grid = page[page.index("If one node died") :]

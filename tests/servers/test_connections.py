@@ -18,6 +18,8 @@ from quorumshift.servers.etcd.control import EtcdRaft
 from tests.servers.etcd.cluster import EtcdBench
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
 
+pytestmark = pytest.mark.extended
+
 
 def test_a_look_shakes_hands_with_a_real_etcd_once(
     tmp_path: Any, monkeypatch: pytest.MonkeyPatch

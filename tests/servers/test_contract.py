@@ -9,6 +9,8 @@ from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.servers.bench import RaftBench, ids, leader, persist, standings, until
 
+pytestmark = pytest.mark.extended
+
 NOBODY = "123456789"
 
 

@@ -9,6 +9,8 @@ from tests.engines.rolling.accounts import RollingAccount
 from tests.infra.service.test_stock_server import admitted
 from tests.infra.template import Template, merged
 
+pytestmark = pytest.mark.extended
+
 OFFICIAL = {
     "zookeeper": ("zookeeper:3.9.4", (2888, 3888, 2181)),
     "nats": ("nats:2.10-alpine", (6222, 4222)),

@@ -24,6 +24,8 @@ from tests.engines.rolling.test_config import ONE_SERVICE
 from tests.sample import SETTINGS
 from tests.servers.etcd.strangers import PORT, answer, listening
 
+pytestmark = pytest.mark.extended
+
 FILE = (
     ONE_SERVICE
     + '[cluster]\nservices = ["a", "b", "c"]\n[raft]\ndialect = "toy"\ntoy.replicas = 2\n'

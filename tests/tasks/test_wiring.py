@@ -86,6 +86,7 @@ def test_the_certificates_are_in_the_package(asked: list[str]) -> None:
         wiring.raft.observe([])
 
 
+@pytest.mark.extended
 def test_libraries_outside_of_lambda_are_only_loaded_if_needed() -> None:
     assert not loaded(SETTINGS) & set(LIBRARIES)
     assert loaded(SNAKETRON) >= {"google.protobuf", "h2"}

@@ -20,6 +20,8 @@ from quorumshift_rehearsal.samples import ETCD
 from tests.rehearsal.quick import quick
 from tests.terminal.screen import ESCAPED, HOSTILE, Screen, faults
 
+pytestmark = pytest.mark.extended
+
 
 class Typed(NamedTuple):
     """A command line, a pattern for what it shows, and its exit code."""

@@ -180,6 +180,7 @@ def test_after_a_stop_the_reason_names_the_wait() -> None:
     )
 
 
+@pytest.mark.extended
 @settings(deadline=None)  # a busy machine is no defect
 @given(
     seen=observations() | st.just(HANDED_OVER),

@@ -19,6 +19,8 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
+pytestmark = pytest.mark.extended
+
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=20)
 MOST_TURNS = 300
 TURNS = 25

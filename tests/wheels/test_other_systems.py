@@ -20,6 +20,8 @@ from quorumshift.cli.main import main
 from quorumshift.cli.output import encode_everything, put_out
 from tests.pages.blocks import PAGES, ROOT
 
+pytestmark = pytest.mark.extended
+
 OURS = r"(quorumshift([-_]rehearsal)?|awsstage)"
 SAFE = "a-mixed-configuration-is-locked-across-both-colours"
 ONLY_POSIX = {

@@ -68,6 +68,7 @@ def quoted(file: Path) -> Iterator[str]:
             yield str(node.value)
 
 
+@pytest.mark.extended
 def test_a_state_is_quoted_in_the_table_in_its_workflow_and_in_the_grants_alone() -> None:
     files = (file for folder in SOURCES for file in (ROOT / folder).rglob("*.py"))
     elsewhere = {

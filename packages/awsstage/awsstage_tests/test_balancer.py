@@ -21,6 +21,8 @@ from awsstage.elb.balancer.framing import BadFraming, Chunked
 from awsstage.elb.balancer.heads import BadHead, read_request, read_response
 from awsstage.testing.balancer_rig import LISTENER, PORT, Rig, listen
 
+pytestmark = pytest.mark.extended
+
 Scenario = Callable[[Rig], Awaitable[None]]
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from awsstage.core.cpu_quota import cpu_quota
+
 
 class Processors:
     """Those that this process may use, from now on. ``stat``: where Linux counts their time."""
@@ -14,10 +16,13 @@ class Processors:
         self._began = self._ticks()
 
     def busy_percent(self) -> int:
-        """How much of their time since then they were not idle, whoever had it."""
+        """How much of their time since then they were not idle, whoever had it. In a container
+        with a CPU quota, 100 means that the quota was used up."""
         (idle_before, all_before), (idle, whole) = self._began, self._ticks()
         passed = whole - all_before
-        return round(100 * (passed - (idle - idle_before)) / passed) if passed else 0
+        busy = (passed - (idle - idle_before)) / passed if passed else 0
+        allowed = min(1, cpu_quota() / len(os.sched_getaffinity(0)))
+        return min(100, round(100 * busy / allowed))
 
     def _ticks(self) -> tuple[int, int]:
         """Idle ones, and all. A processor's line has user, nice, system, idle, iowait, irq, softirq

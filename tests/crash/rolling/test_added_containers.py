@@ -7,6 +7,8 @@ from tests.crash.faults import read
 from tests.crash.rolling import world
 from tests.engines.rolling import terminal
 
+pytestmark = pytest.mark.extended
+
 FIELDS = {"ready": "ready", "spare": "spare", "leader": "leads"}
 """Container → what it asks the server."""
 

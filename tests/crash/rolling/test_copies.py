@@ -8,6 +8,8 @@ from quorumshift.domain.cluster.observation import RaftRole
 from tests.crash.copies import DAMAGED, WHOLE, WithCopies
 from tests.crash.rolling.world import RollingWorld
 
+pytestmark = pytest.mark.extended
+
 
 class Rolling(WithCopies, RollingWorld):
     """Somebody else deploys, so nothing is refused beforehand."""

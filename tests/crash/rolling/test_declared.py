@@ -24,6 +24,8 @@ from tests.crash.rolling.scheduler import BAD, NEVER_JOINS, POOLS
 from tests.crash.rolling.test_rolling import ends
 from tests.engines.rolling.test_bad_days import cluster, followers, hang, voters
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["cluster"]
 OUTSIDE = "static,declared,outside"
 

@@ -24,6 +24,8 @@ from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.world import BEGAN
 from tests.releases.test_promises import stored
 
+pytestmark = pytest.mark.extended
+
 PARTS, SEEDS = 9, 41
 """Each part has one seed for every engine."""
 EXCUSED = {

@@ -87,6 +87,7 @@ def works(observation: ClusterObservation, policy: Policy, dead: set[str]) -> bo
     return 2 * len(left) > len(observation.voters)
 
 
+@pytest.mark.extended
 @settings(max_examples=400, deadline=None)
 @given(observations(), policies())
 def test_proceed_agrees_with_trying_every_failure(

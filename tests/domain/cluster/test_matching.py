@@ -268,6 +268,7 @@ def stories(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
     return tasks, RaftView(tuple(members), Membership.CONFIRMED, told)
 
 
+@pytest.mark.extended
 @settings(max_examples=400, deadline=None)
 @given(stories())
 def test_every_member_and_every_task_counts_once(story: tuple[list[Task], RaftView]) -> None:
@@ -286,6 +287,7 @@ def test_every_member_and_every_task_counts_once(story: tuple[list[Task], RaftVi
         assert node.task or node.address not in told.reports  # whoever has no task is not asked
 
 
+@pytest.mark.extended
 @settings(max_examples=400, deadline=None)
 @given(stories())
 def test_without_a_doubt_only_one_match_fits_all_reports(

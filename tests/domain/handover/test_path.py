@@ -279,6 +279,7 @@ def test_nine_voters_need_little_searching(monkeypatch: pytest.MonkeyPatch) -> N
         assert expanded < 500, f"{blue} to {green}: {expanded} states"
 
 
+@pytest.mark.extended
 @settings(max_examples=150, deadline=None)
 @given(under_way(), st.integers(0, 1), st.booleans(), st.booleans())
 def test_no_path_from_anywhere_is_better_than_ours(
@@ -287,6 +288,7 @@ def test_no_path_from_anywhere_is_better_than_ours(
     compare(observation, Policy(tolerance=tolerance), keep, back)
 
 
+@pytest.mark.extended
 @settings(max_examples=150, deadline=None)
 @given(under_way(), st.integers(0, 1), st.booleans(), st.sampled_from(list(LACKING.values())))
 def test_no_path_of_a_raft_that_lacks_calls_is_better_than_ours(

@@ -85,6 +85,7 @@ def test_there_are_enough_cases() -> None:
 # What holds for anything
 
 
+@pytest.mark.extended
 @settings(max_examples=400, deadline=None)
 @given(observations() | under_way(), dialects(), policies())
 def test_every_plan_is_sound(

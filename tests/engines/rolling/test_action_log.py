@@ -2,11 +2,15 @@
 
 import json
 
+import pytest
+
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.report.pages import actions_page
 from tests.crash.service import LOST
 from tests.engines.rolling.test_bad_days import cluster, followers
+
+pytestmark = pytest.mark.extended
 
 __all__ = ["cluster"]
 

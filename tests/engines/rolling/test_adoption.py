@@ -13,6 +13,8 @@ from tests.cli.accounts import ACCOUNT, BALANCER, BLUE, ECR, NIGHTLY, OTHER, sch
 from tests.cli.test_adoption import run
 from tests.engines.rolling.accounts import RollingAccount
 
+pytestmark = pytest.mark.extended
+
 NODES = ("db-1", "db-2", "db-3")
 TARGET = {"targetGroupArn": BLUE, "containerName": "app", "containerPort": 8080}
 SPOT = [{"capacityProvider": "FARGATE_SPOT", "weight": 1}]

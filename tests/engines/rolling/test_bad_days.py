@@ -19,6 +19,8 @@ from tests.pages.blocks import ROOT
 from tests.report.recorded import told
 from tests.report.test_picture import drawn, seen
 
+pytestmark = pytest.mark.extended
+
 DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 OLD, NEW = ["11"] * 3, ["12"] * 3
 HOUR = 3600

@@ -19,6 +19,8 @@ from tests.engines.rolling.terminal import terminal
 from tests.report.recorded import told
 from tests.report.test_picture import drawn, seen
 
+pytestmark = pytest.mark.extended
+
 DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 BOTH = pytest.mark.parametrize("shape", ["double", "static"])
 OF_BLUE_GREEN = re.compile(r"(?i)traffic|hook|listener|codedeploy|blue|green|watchdog|handover")

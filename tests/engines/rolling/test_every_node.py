@@ -8,6 +8,8 @@ from tests.crash.faults import Fault
 from tests.crash.rolling.judges import OLD
 from tests.engines.rolling.terminal import terminal
 
+pytestmark = pytest.mark.extended
+
 DEBUG = {"level": "debug"}
 ONLY_THE_FIRST = "only node-1 gets the new settings, and not node-2 and node-3: app.dockerLabels"
 

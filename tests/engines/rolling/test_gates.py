@@ -9,6 +9,8 @@ from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld
 from tests.engines.rolling.test_bad_days import cluster
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["cluster"]
 
 

@@ -20,6 +20,8 @@ from tests.engines.rolling.test_bad_days import (
 )
 from tests.sample import DIGEST
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["cluster"]
 CRASHES = "bad:voter@0+60"
 

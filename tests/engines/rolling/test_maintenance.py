@@ -31,6 +31,8 @@ from tests.engines.rolling.test_bad_days import (
 )
 from tests.sample import ACCOUNT, DIGEST, SETTINGS
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["cluster"]
 
 

@@ -20,6 +20,8 @@ from tests.adapters.aws.api import refusal
 from tests.engines.rolling.terminal import terminal
 from tests.engines.rolling.test_overruling import hang
 
+pytestmark = pytest.mark.extended
+
 ARN = "arn:aws:ecs:us-east-1:123456789012:task/main/"
 
 

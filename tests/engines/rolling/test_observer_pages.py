@@ -11,6 +11,8 @@ from tests.engines.rolling.test_observing import mend, observed, switch, titles
 from tests.engines.rolling.test_overruling import hang
 from tests.engines.rolling.test_paging import troubles
 
+pytestmark = pytest.mark.extended
+
 
 def test_an_unlock_ends_beside_a_sick_node_and_no_guard_is_said_to_be_back(tmp_path):
     with terminal("static", tmp_path) as at:

@@ -25,6 +25,8 @@ from tests.engines.rolling.terminal import terminal
 from tests.engines.rolling.test_overruling import hang
 from tests.synthesized import ROLLING
 
+pytestmark = pytest.mark.extended
+
 
 def day(shape, faults=""):
     world = ObservedWorld(read(faults, KINDS), engine=f"rolling:{shape},outside")

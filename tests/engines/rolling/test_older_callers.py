@@ -15,6 +15,8 @@ from tests.engines.rolling.test_bad_days import BOTH, change_reports, cluster, s
 from tests.engines.rolling.test_going_back import CRASHES, deploys, digests
 from tests.sample import DIGEST
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["cluster"]
 
 

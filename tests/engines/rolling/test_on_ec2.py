@@ -23,6 +23,8 @@ from tests.crash.world import BEGAN
 from tests.engines.rolling.test_bad_days import HOUR, cluster, voters
 from tests.engines.rolling.test_maintenance import executions
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["cluster", "engine"]
 
 

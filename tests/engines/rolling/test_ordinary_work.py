@@ -13,6 +13,8 @@ from tests.engines.rolling.terminal import terminal
 from tests.engines.rolling.test_overruling import NEW, OLD, locked, subjects
 from tests.servers.memory_cluster import MemoryNode
 
+pytestmark = pytest.mark.extended
+
 HOUR = 3600
 
 

@@ -9,6 +9,8 @@ from quorumshift.guard.model.unlocking import ENDED, TAG
 from tests.crash.aws import ALARM
 from tests.engines.rolling.terminal import terminal
 
+pytestmark = pytest.mark.extended
+
 OLD, NEW = ["11"] * 3, ["12"] * 3
 
 

@@ -18,6 +18,8 @@ from tests.engines.rolling.test_store import client, store
 from tests.pages.blocks import ROOT
 from tests.sample import SETTINGS
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["client", "store"]
 SICK, WELL = "node: the Raft cluster is not healthy", "node: the Raft cluster is healthy again"
 

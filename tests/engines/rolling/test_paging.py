@@ -12,6 +12,8 @@ from tests.engines.rolling.terminal import terminal
 from tests.engines.rolling.test_bad_days import BOTH, DEPLOY, HOUR, followers, hang, node, subjects
 from tests.engines.rolling.test_going_back import CRASHES
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def cluster(tmp_path):

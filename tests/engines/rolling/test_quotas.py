@@ -8,6 +8,8 @@ import pytest
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld
 
+pytestmark = pytest.mark.extended
+
 CLUSTERS = 30
 QUOTAS = {
     ("describe_services",): 20,

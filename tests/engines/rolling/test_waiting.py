@@ -10,6 +10,8 @@ from tests.crash.rolling.judges import OLD
 from tests.crash.rolling.world import FIRST
 from tests.engines.rolling.terminal import terminal
 
+pytestmark = pytest.mark.extended
+
 
 def applying(at, monkeypatch, *, deploys=True, lasts=10, code=0):
     """The team's tool updates its services, and ends after ``lasts`` seconds."""

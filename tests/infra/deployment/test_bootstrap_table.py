@@ -1,10 +1,14 @@
 """Only a service with ``raft.bootstrap_port`` has the table, and only three functions reach it."""
 
+import pytest
+
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import KEEP, RECONCILE, RECOVER
 from tests.infra.deployment.test_functions import role
 from tests.infra.template import Template, merged
 from tests.synthesized import BOOTSTRAPPED, BY_ECS, HTTP, WITHOUT_RECONCILE, synthesized
+
+pytestmark = pytest.mark.extended
 
 TABLE = "AWS::DynamoDB::Table"
 

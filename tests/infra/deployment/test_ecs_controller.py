@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from quorumshift.config import load
 from quorumshift.domain.deployment.strategy import GUARDED, stage_of_hook
 from quorumshift.names import HOOKS, Names
@@ -91,6 +93,7 @@ def test_ecs_moves_the_traffic_with_a_rule_of_each_listener(by_ecs: Template) ->
     assert "TargetGroupFullName" in by_ecs.text(balancer["TargetGroupArn"])
 
 
+@pytest.mark.extended
 def test_on_an_adopted_listener_the_rule_takes_our_users_alone() -> None:
     """Other services may use the listener, too."""
     described, template = load(ADOPT), Template(merged(synthesized(ADOPT, BY_ECS)))
@@ -104,6 +107,7 @@ def test_on_an_adopted_listener_the_rule_takes_our_users_alone() -> None:
     assert test["Conditions"] == [{"Field": "path-pattern", "Values": ["/*"]}]
 
 
+@pytest.mark.extended
 def test_another_way_to_deploy_is_no_change_of_the_service(by_ecs: Template) -> None:
     """CloudFormation would send its task definition too, and deploy the newest revision."""
     slowly = Template(merged(synthesized(ETCD, {**BY_ECS, **SLOWLY})))
@@ -121,6 +125,7 @@ def test_alarms_and_the_circuit_breaker_roll_back(by_ecs: Template) -> None:
     assert configuration["DeploymentCircuitBreaker"] == {"Enable": True, "Rollback": True}
 
 
+@pytest.mark.extended
 def test_alarms_of_the_teams_own_stop_a_deployment_too() -> None:
     by_ecs, by_codedeploy = (
         Template(merged(synthesized(ETCD, changed))) for changed in ({**BY_ECS, **OWN}, OWN)
@@ -167,6 +172,7 @@ def test_what_starts_deployments_passes_the_roles_of_the_tasks_too(by_ecs: Templ
     assert may == dict.fromkeys((starts, registers), may[registers])
 
 
+@pytest.mark.extended
 def test_the_service_scales_as_others_do(template: Template) -> None:
     document = stacks(synthesized(ETCD, {**BY_ECS, **SCALING}))["sample-deployment"]
     made = Template({**document, "Outputs": {}})

@@ -9,6 +9,8 @@ from tests.infra.deployment.test_functions import functions, role
 from tests.infra.template import Template, merged
 from tests.synthesized import ETCD, SECURED, synthesized
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def secured() -> Template:

@@ -378,6 +378,7 @@ def test_only_the_build_is_privileged(template: Template) -> None:
     assert "exported-variables" in project["Source"]["BuildSpec"]
 
 
+@pytest.mark.extended
 def test_a_handover_may_end_tasks_only_if_leadership_cannot_be_moved(template: Template) -> None:
     lacking = Template(merged(synthesized(ETCD, WITHOUT_TRANSFER)))
     assert "ecs:StopTask" in lacking.granted(role(lacking, "Act"))

@@ -35,6 +35,7 @@ def test_without_a_repository_there_is_no_role_for_github(template: Template) ->
         assert statement["Action"] == "sts:AssumeRole"
 
 
+@pytest.mark.extended
 def test_only_one_environment_of_one_repository_is_trusted(opened: Template) -> None:
     _, properties = role(opened)
     (statement,) = properties["AssumeRolePolicyDocument"]["Statement"]
@@ -50,6 +51,7 @@ def test_only_one_environment_of_one_repository_is_trusted(opened: Template) -> 
     }
 
 
+@pytest.mark.extended
 def test_it_may_only_start_and_read_executions_of_deploy(opened: Template) -> None:
     name, _ = role(opened)
     states = "arn:aws:states:us-east-1:123456789012"
@@ -64,6 +66,7 @@ def test_it_may_only_start_and_read_executions_of_deploy(opened: Template) -> No
     }
 
 
+@pytest.mark.extended
 def test_only_on_request_it_may_register_and_pass_the_tasks_roles(opened: Template) -> None:
     registers = Template(merged(synthesized(ETCD, GITHUB_REGISTERS)))
     usual, wider = (one.granted(role(one)[0]) for one in (opened, registers))
@@ -71,6 +74,7 @@ def test_only_on_request_it_may_register_and_pass_the_tasks_roles(opened: Templa
     assert "*" not in str(wider["iam:PassRole"])
 
 
+@pytest.mark.extended
 def test_a_deployment_can_be_followed_as_long_as_a_job_may_run(opened: Template) -> None:
     assert role(opened)[1]["MaxSessionDuration"] == 6 * 3600
     assert opened.outputs["GitHubRole"]

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
+
 from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.names import Names
@@ -20,6 +22,8 @@ from tests.synthesized import (
     MOVED,
     synthesized,
 )
+
+pytestmark = pytest.mark.extended
 
 NAMES = Names("sample")
 MOST_BYTES = 4096

@@ -15,6 +15,8 @@ from tests.infra.deployment.test_functions import functions, role
 from tests.infra.template import Template, merged
 from tests.synthesized import BY_ECS, ETCD, OWN, synthesized
 
+pytestmark = pytest.mark.extended
+
 LAMBDA = "arn:aws:lambda:us-east-1:123456789012:function:"
 ASKED = {f"{LAMBDA}orders-smoke:live", f"{LAMBDA}prices"}
 MOST_BYTES = 4096

@@ -14,6 +14,8 @@ from tests.infra.deployment.test_functions import functions, role
 from tests.infra.template import Template, merged
 from tests.synthesized import ETCD, SECURED, synthesized
 
+pytestmark = pytest.mark.extended
+
 NAMES = Names("sample")
 VARIABLE = "QUORUMSHIFT_SNAPSHOTS"
 

@@ -61,6 +61,7 @@ def test_it_is_called_when_an_execution_has_ended(
     assert set(detail["status"]) == ends
 
 
+@pytest.mark.extended
 def test_without_reconcile_nothing_calls_it() -> None:
     (template,) = synthesized(ETCD, WITHOUT_RECONCILE).glob("*-deployment.template.json")
     text = template.read_text()

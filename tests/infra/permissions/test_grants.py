@@ -126,6 +126,7 @@ def test_the_code_of_a_function_may_not_touch_network_interfaces(template):
         assert source.endswith(f":function:{function['FunctionName']}")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("engine", [{}, MOVED])
 @pytest.mark.parametrize("adopted", [{}, ADOPTS_EVERYTHING])
 def test_an_engine_may_change_only_the_rules_of_this_service(engine, adopted):

@@ -88,6 +88,7 @@ def test_the_container(template: Template) -> None:
     }
 
 
+@pytest.mark.extended
 def test_the_shell_passes_a_health_check_s_query_on() -> None:
     template = Template(merged(synthesized(ETCD, SECURED)))
     (container,) = template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
@@ -115,6 +116,7 @@ def test_secrets_come_from_secrets_manager_and_never_as_plain_variables(
         assert secret["SAMPLE_API_TOKEN"] not in str(function)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "verb", ["BatchCheckLayerAvailability", "BatchGetImage", "GetDownloadUrlForLayer"]
 )

@@ -9,6 +9,8 @@ import pytest
 from tests.infra.template import Template, merged
 from tests.synthesized import SMALLEST, STOCK, STOCK_BY_ECS, synthesized
 
+pytestmark = pytest.mark.extended
+
 CLUSTER = "arn:aws:ecs:us-east-1:123456789012:{kind}/{name}-cluster"
 
 

@@ -13,6 +13,8 @@ from quorumshift_rehearsal.between.scenarios import SCENARIOS, parse_scenario, t
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.samples import ETCD, SNAKETRON, Sample
 
+pytestmark = pytest.mark.extended
+
 ZONES = "abc"
 
 

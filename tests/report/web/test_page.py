@@ -73,6 +73,7 @@ def report_of_a_crash(folder: Path, options: str = "") -> dict[str, Any]:
     return json.loads(dict(parts.texts)["script application/json"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("options", ["", "--share"])
 def test_a_report_names_its_guard_and_does_not_advise_itself(tmp_path: Path, options: str) -> None:
     story = report_of_a_crash(tmp_path, options)

@@ -21,6 +21,8 @@ from tests.cli.test_adoption import run
 from tests.engines.rolling.test_adoption import NODES, failed, file
 from tests.servers.declared.test_presets import ALL, one_service, running
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["file"]
 TABLE = Declaration(ready_container="ready", spare_container="spare", leader_container="leader")
 PING = {"command": ["CMD-SHELL", "redis-cli ping"]}

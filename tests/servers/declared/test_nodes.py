@@ -23,6 +23,8 @@ from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
 from quorumshift.servers.declared.members import strays
 
+pytestmark = pytest.mark.extended
+
 JSON, HTML = "application/json", "text/html"
 STATE = {"status": "green", "term": 1, "ok": True, "ip": "127.0.0.1", "list": [{"a/b": 2}]}
 STATE["role"] = "leader"

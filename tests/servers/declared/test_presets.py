@@ -19,6 +19,8 @@ from tests.pages.blocks import ROOT
 from tests.rehearsal.without_http.servers import SERVERS
 from tests.synthesized import READY_BY_ECS, READY_BY_HTTP
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["file"]
 ALL = f"main/{','.join(NODES)}"
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -33,6 +34,8 @@ from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.view import EtcdStatus
 from quorumshift.servers.statuses import NoStatus
 from quorumshift.usecases.handover import _via
+
+pytestmark = pytest.mark.extended
 
 ADDRESSES = tuple(f"10.0.0.{number}" for number in range(1, 7))
 

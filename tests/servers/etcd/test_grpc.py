@@ -23,6 +23,8 @@ from tests.servers.etcd.strangers import answer, listening
 from tests.servers.etcd.test_limits import one_etcd
 from tests.servers.etcd.test_security import credentials, seen_by
 
+pytestmark = pytest.mark.extended
+
 ADVICE = "Set raft.grpc = true, and deploy the stacks again."
 
 

@@ -37,6 +37,8 @@ from tests.servers.bench import until
 from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench, server_version
 from tests.servers.etcd.strangers import answer, listening, request
 
+pytestmark = pytest.mark.extended
+
 POLICY = Policy(tolerance=0, minimum_voters=1)
 
 

@@ -36,6 +36,8 @@ from tests.servers.bench import ids, leader, persist, until
 from tests.servers.etcd.cluster import EtcdBench
 from tests.servers.etcd.strangers import PORT, answer, listening, request
 
+pytestmark = pytest.mark.extended
+
 TIMEOUT = 0.25
 PATIENT = 10.0
 """Where the answer counts: a busy machine must not make a node silent."""

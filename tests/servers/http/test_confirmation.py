@@ -14,6 +14,8 @@ from quorumshift.servers.http.control import NOT_TOLD, HttpRaft, HttpStatus, rea
 from quorumshift.servers.statuses import NoStatus
 from tests.servers.http.histories import History, Member
 
+pytestmark = pytest.mark.extended
+
 RUNS = 150
 WHERE = {name: f"10.0.0.{at}" for at, name in enumerate("abcde", 1)}
 NAMES = {address: name for name, address in WHERE.items()}

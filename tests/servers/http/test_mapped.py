@@ -24,6 +24,8 @@ from tests.sample import SETTINGS, wired
 from tests.servers.http.admin_api import COMPLETE, EXAMPLES
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
 
+pytestmark = pytest.mark.extended
+
 STATE = COMPLETE["status"]
 
 

@@ -18,6 +18,8 @@ from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.http.control import HttpRaft
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
 
+pytestmark = pytest.mark.extended
+
 Start = Callable[[int, Any], str]
 
 

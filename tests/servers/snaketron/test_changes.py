@@ -18,6 +18,8 @@ from quorumshift.servers.snaketron.control import NOT_THE_LEADER
 from tests.servers.snaketron.nodes import FIRST, Script, blackhole
 from tests.servers.snaketron.world import NOT_UP, SILENT, TIMEOUT, World, new, old
 
+pytestmark = pytest.mark.extended
+
 JOIN, PROMOTE = "RequestJoinAsLearner", "RequestPromotion"
 REMOVE, TRANSFER = "RequestRemoval", "RequestLeadershipTransfer"
 REPLIES: dict[str, tuple[type[Message], str]] = {

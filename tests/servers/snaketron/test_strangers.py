@@ -22,6 +22,8 @@ from tests.servers.etcd.strangers import PORT, answer, listening
 from tests.servers.snaketron.nodes import RelayNodes, Script, blackhole
 from tests.servers.snaketron.world import new
 
+pytestmark = pytest.mark.extended
+
 TIMEOUT = 0.2
 PATIENT = 10.0
 """For a stranger that answers: a busy machine must not make it silent."""

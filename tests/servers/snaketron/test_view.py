@@ -30,6 +30,8 @@ from tests.servers.bench import ids, standings
 from tests.servers.snaketron.nodes import Script, blackhole, member
 from tests.servers.snaketron.world import NOT_UP, SILENT, TIMEOUT, World, new, old
 
+pytestmark = pytest.mark.extended
+
 LEARNER, VOTER = RaftRole.LEARNER, RaftRole.VOTER
 
 

@@ -23,6 +23,8 @@ from tests.rehearsal.fleet import control, until
 from tests.servers.bench import ids, leader
 from tests.servers.zookeeper.cluster import CHEAP, PATH, PORT, needs_zookeeper, whole_class_path
 
+pytestmark = pytest.mark.extended
+
 
 class Tasks(Launchers):
     def __init__(self, directory):

@@ -15,6 +15,8 @@ from tests.domain.handover.model.planting import believing, do, instead, is_step
 from tests.domain.handover.model.worlds import Flaw, Planner
 from tests.domain.strategies import LACKING
 
+pytestmark = pytest.mark.extended
+
 Sizes = tuple[int, ...]
 SETS: dict[str, tuple[int, Sizes, int, int]] = {
     "three, up and down": (3, (3, 5), 2, 1),

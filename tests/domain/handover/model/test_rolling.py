@@ -13,6 +13,8 @@ from tests.domain.handover.model.rolling import Rolling, fragile
 from tests.domain.handover.model.worlds import Flaw
 from tests.domain.strategies import NEITHER
 
+pytestmark = pytest.mark.extended
+
 AUTOMATIC = replace(NEITHER, leadership_transfer=True, automatic_promotion=True)
 QUICK = ("stop-first", "static")
 EVERY = [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in SHAPES]

@@ -30,6 +30,8 @@ from tests.servers.snaketron.postgres.bench import (
     registry,
 )
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="session")
 def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:

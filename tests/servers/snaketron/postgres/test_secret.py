@@ -16,6 +16,8 @@ from quorumshift.servers.snaketron.postgres import Credentials, DatabaseSecret
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.loopback import session
 
+pytestmark = pytest.mark.extended
+
 NAME = "snaketron/database"
 WRITTEN = {
     "engine": "postgres",

@@ -15,6 +15,8 @@ from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.servers.snaketron.postgres import Credentials, translated
 from tests.servers.snaketron.postgres.bench import instead, message, refusal, registry, saying
 
+pytestmark = pytest.mark.extended
+
 CREDENTIALS = Credentials("10.0.0.9", 5432, "snaketron", "hunter2", "snaketron")
 NO_PASSWORD = message(b"R", struct.pack("!i", 0))
 READY = message(b"Z", b"I")

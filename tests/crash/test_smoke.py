@@ -1,0 +1,31 @@
+"""A few simulated deployments and rollbacks for each engine, as part of the quick suite."""
+
+import pytest
+
+from tests.crash.campaign import run
+from tests.crash.faults import read
+from tests.crash.rolling.test_rolling import ends
+
+
+@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
+@pytest.mark.parametrize(
+    ("faults", "outcome"),
+    [("", "Deployed"), ("alarm@30+300", "RolledBack"), ("stop:deployment@30", "RolledBack")],
+    ids=["good version", "alarm", "manual stop"],
+)
+def test_blue_green_deployment(engine, faults, outcome):
+    result = run(read(faults), engine=engine)
+    assert (result.ends["deploy/one"], result.wrong) == (outcome, ())
+
+
+@pytest.mark.parametrize(
+    ("shape", "faults", "outcome"),
+    [
+        pytest.param("static,outside", "", "Deployed", id="good version from another tool"),
+        pytest.param("static,outside", "bad:crashes@0", "RolledBack", id="crashing version"),
+        pytest.param("double,unbaked", "", "Deployed", id="good version in one service"),
+        pytest.param("double,unbaked", "bad:alarm@0", "RolledBack", id="alarm"),
+    ],
+)
+def test_rolling_deployment(shape, faults, outcome):
+    assert ends(shape, faults) == [outcome]

@@ -1,0 +1,90 @@
+"""A pytest plugin that uses markers to sort each test into one of three suites.
+
+Only the quick suite runs by default. To run other tests, name their file or the test itself, or
+pass ``--suite`` or ``-m``.
+"""
+
+import re
+
+import pytest
+
+QUICK, EXTENDED, SLOW, ALL = "quick", "extended", "slow", "all"
+
+
+def suite_of(markers):
+    if "quick" in markers:
+        return QUICK
+    if "seam" in markers:
+        return EXTENDED
+    if "slow" in markers:
+        return SLOW
+    return EXTENDED if "extended" in markers else QUICK
+
+
+def fail_unexpected_skip(item, report):
+    """Use this where all prerequisites are installed, so that a skip can't hide a test."""
+    is_expected = hasattr(report, "wasxfail") or item.get_closest_marker("may_skip")
+    if report.skipped and not is_expected:
+        report.outcome = "failed"
+        report.longrepr = f"{report.longrepr[2]}; only tests marked may_skip may be skipped"
+
+
+def pytest_addoption(parser):
+    parser.addoption(
+        "--suite",
+        choices=(QUICK, EXTENDED, SLOW, ALL),
+        help="which tests to run (default: the quick suite, plus any file or test that you name)",
+    )
+
+
+def pytest_itemcollected(item):
+    if "aws" in item.fixturenames:  # starts the embedded AWS
+        item.add_marker("extended")
+
+
+def pytest_collection_modifyitems(config, items):
+    is_selected = _selection(config)
+    selected, deselected = [], []
+    for item in items:
+        (selected if is_selected(item) else deselected).append(item)
+    config.hook.pytest_deselected(items=deselected)
+    if all(_suite(item) == QUICK for item in selected):
+        # Start the end-to-end test first, so that the other workers don't end up waiting for it.
+        selected.sort(key=lambda item: item.get_closest_marker("slow") is None)
+    items[:] = selected
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    report = yield
+    if report.skipped and _suite(item) == QUICK:
+        fail_unexpected_skip(item, report)
+    return report
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    if not (config.option.suite or config.option.markexpr or _named_files(config)):
+        terminalreporter.write_line(
+            "Only quick tests run by default. For the others, name a test file or pass --suite."
+        )
+
+
+def _selection(config):
+    """Return a function that decides whether a test runs."""
+    if suite := config.option.suite:
+        return lambda item: suite in (ALL, _suite(item))
+    if config.option.markexpr:
+        return lambda item: True
+    files = _named_files(config)
+    # A full function name counts as naming a test, but `-k etcd` mustn't start hours of them.
+    keywords = re.findall(r"\w+", config.option.keyword)
+    return lambda item: _suite(item) == QUICK or item.path in files or item.originalname in keywords
+
+
+def _named_files(config):
+    paths = (config.invocation_params.dir / arg.partition("::")[0] for arg in config.args)
+    return {path.resolve() for path in paths if path.is_file()}
+
+
+def _suite(item):
+    return suite_of({marker.name for marker in item.iter_markers()})

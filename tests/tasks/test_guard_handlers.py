@@ -1,0 +1,65 @@
+"""The guard's handlers that an ordinary deployment or rollback doesn't invoke."""
+
+import pytest
+from greenlet import getcurrent
+
+from tasks import release_locks
+from tasks.rolling import recover
+from tests.crash.functions import Context, Invocation
+from tests.crash.rolling.test_rolling import ends
+from tests.engines.rolling.saving import saving
+from tests.engines.rolling.terminal import terminal
+
+
+def invoke(guard, module, event):
+    """Call a handler that the simulation has no function for, and return its result."""
+    world = guard.world
+
+    def call():
+        world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
+        return module.handler(event, Context(world.hub, world.hub.now + 300))
+
+    process = world.hub.spawn(call)
+    guard.until(lambda: process.over)
+    if process.error:
+        raise process.error
+    return process.value
+
+
+def test_make_room_rolls_back_the_deployment_that_a_request_replaces():
+    assert ends("stop-first,unbaked", "replace@30") == ["RolledBack", "Deployed"]
+
+
+def test_notify_failed_ends_a_deployment_that_starts_during_a_freeze():
+    assert ends("double,unbaked", "closed@0+120") == ["Failed"]
+
+
+def test_save_snapshot_uploads_the_daily_snapshot(tmp_path):
+    with saving(tmp_path) as (guard, bucket):
+        guard.wait(60)
+        assert [file["Size"] for file in bucket.files.values()] == [len(bucket.content)]
+
+
+def test_recover_plans_nothing_for_a_healthy_cluster(tmp_path):
+    with terminal("double", tmp_path) as guard:
+        assert invoke(guard, recover, {})["plan"]["decision"] == "nothing"
+
+
+@pytest.mark.parametrize(
+    ("stack_status", "released"),
+    [("DELETE_IN_PROGRESS", 3), ("UPDATE_COMPLETE_CLEANUP_IN_PROGRESS", 0)],
+)
+def test_locks_are_released_only_with_the_whole_stack(
+    stack_status, released, tmp_path, monkeypatch
+):
+    failures = []
+    monkeypatch.setattr(
+        release_locks.custom_resource, "answer", lambda _, why: failures.append(why)
+    )
+    with terminal("static", tmp_path) as guard:
+        stacks = {"Stacks": [{"StackStatus": stack_status}]}
+        guard.world.aws.operations["cloudformation"] = {"describe_stacks": lambda **_: stacks}
+        result = invoke(guard, release_locks, {"RequestType": "Delete", "StackId": "stack"})
+        assert (failures, len(result["released"])) == ([""], released)
+        assert guard.run(0, "status").count("locked until") == 3 - released
+        guard.world.watcher.wrong.pop("exposed", None)  # uninstalling unlocks voters on purpose
