@@ -15,12 +15,16 @@ import pg8000.native
 import pytest
 
 from awsstage.core.block import take_block
+from awsstage.core.preflight import CannotStart
 from awsstage.core.world import World
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift_rehearsal.database import folder as database_folder
 from quorumshift_rehearsal.database.authority import ca_file
+from quorumshift_rehearsal.database.fake_user import build_library
 from quorumshift_rehearsal.database.folder import Owner, new_folder
 from quorumshift_rehearsal.database.server import Database, installation
+from tests.config.files import ROOT
+from tests.rehearsal.plain_container import without_user_namespaces
 
 
 @pytest.fixture
@@ -175,3 +179,28 @@ def test_a_wheel_that_is_missing_is_named(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr("quorumshift_rehearsal.database.server._WHEEL", "infra")
     with pytest.raises(QuorumshiftError, match="found no pginstall18 in it"):
         installation()
+
+
+START_AND_QUERY = """
+import pathlib, sys
+from tests.rehearsal.test_database import Database, World, connect, take_block
+
+world = World(block=take_block(), speed=60, directory=pathlib.Path(sys.argv[1]))
+database = Database(world, world.block.database)
+database.start()
+print(connect(database.secret()).run("SELECT count(*) FROM servers"))
+database.stop()
+"""
+
+
+@pytest.mark.seam("postgres")
+def test_it_starts_for_a_root_user_without_capabilities(tmp_path):
+    command = without_user_namespaces([sys.executable, "-c", START_AND_QUERY, tmp_path])
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    assert result.stdout == "[[0]]\n", result.stderr
+
+
+def test_without_a_compiler_that_user_is_told_what_to_do(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(CannotStart, match=r"no C compiler.*as an ordinary user"):
+        build_library(tmp_path)

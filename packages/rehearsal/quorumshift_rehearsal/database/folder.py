@@ -11,6 +11,7 @@ import fcntl
 import os
 import pwd
 import shutil
+import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -52,14 +53,19 @@ class Folder:
 
 
 def owner_of_server() -> Owner:
-    """``nobody`` for root, else nobody but ourselves."""
+    """Return ``nobody`` if we are root and may switch users, or else the current user."""
     if os.geteuid() != 0:
         return Owner()
     try:
         entry = pwd.getpwnam(_NOBODY)
+        nobody = Owner(entry.pw_uid, entry.pw_gid)
     except KeyError:
-        return Owner(_NOBODYS_ID, _NOBODYS_ID)
-    return Owner(entry.pw_uid, entry.pw_gid)
+        nobody = Owner(_NOBODYS_ID, _NOBODYS_ID)
+    try:
+        subprocess.run(["/bin/sh", "-c", ":"], user=nobody.uid, group=nobody.gid, extra_groups=[])
+    except OSError:
+        return Owner()
+    return nobody
 
 
 def new_folder(owner: Owner, installation: Path) -> Folder:

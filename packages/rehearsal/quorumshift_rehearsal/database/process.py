@@ -81,7 +81,8 @@ _POLL_SECONDS = 0.005
 @dataclass(frozen=True, slots=True)
 class Order:
     """``installation``: of PostgreSQL. ``data``: an empty folder. ``certificate``: with its key, as
-    PEM. ``passwords``: by user. ``uid``, ``gid``: whom to run as, if not as now."""
+    PEM. ``passwords``: by user. ``uid``, ``gid``: whom to run as, if not as now.
+    ``preload``: the library from :mod:`fake_user`, if it is needed."""
 
     installation: str
     data: str
@@ -91,6 +92,7 @@ class Order:
     passwords: dict[str, str]
     uid: int | None
     gid: int | None
+    preload: str
 
 
 def main() -> None:
@@ -103,6 +105,8 @@ def main() -> None:
         os.setgid(order.gid)
         os.setuid(order.uid)
         die_with_parent()  # the kernel forgot the wish with the change of the user
+    if order.preload:
+        _ENVIRONMENT["LD_PRELOAD"] = order.preload
     os.umask(0o077)
     os.chdir(order.data)
     _make_cluster(order)

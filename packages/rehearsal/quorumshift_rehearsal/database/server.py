@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import importlib.util
 import json
+import os
 import secrets
 import subprocess
 import time
@@ -21,6 +22,7 @@ from awsstage.core.limits import Limit
 from awsstage.core.world import World
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift_rehearsal.database.authority import certificate
+from quorumshift_rehearsal.database.fake_user import build_library
 from quorumshift_rehearsal.database.folder import (
     Folder,
     new_folder,
@@ -79,6 +81,8 @@ class Database:
     def begin(self) -> None:
         """Start its process, which needs a second or two until it answers."""
         owner = owner_of_server()
+        stays_root = os.geteuid() == 0 and owner.uid is None
+        preload = str(build_library(self._world.directory)) if stays_root else ""
         self._folder = new_folder(owner, installation())
         self._process = self._world.processes.python(
             _PROCESS, log=self.log, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL
@@ -92,6 +96,7 @@ class Database:
             passwords=self._passwords,
             uid=owner.uid,
             gid=owner.gid,
+            preload=preload,
         )
         assert self._process.stdin is not None
         with contextlib.suppress(BrokenPipeError), self._process.stdin as told:
