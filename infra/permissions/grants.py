@@ -8,9 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
-
-from aws_cdk import ArnFormat, Stack
+from typing import TYPE_CHECKING, Any
 
 from infra.resources import balancer_name
 from quorumshift.config.adopt import Adopt
@@ -20,6 +18,9 @@ from quorumshift.domain.deployment.marks import TAG as SUSPENDED_TAG
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
 from quorumshift.function_specs import TAG_A_TASK, action_of
 from quorumshift.names import Names
+
+if TYPE_CHECKING:  # importing the CDK starts Node, which readers of the constants don't need
+    from aws_cdk import Stack
 
 TRACING = ("xray:PutTraceSegments", "xray:PutTelemetryRecords")
 SAMPLED_TRACING = (*TRACING, "xray:GetSamplingRules", "xray:GetSamplingTargets")
@@ -231,6 +232,8 @@ class Arns:
 
     def of(self, service: str, resource: str, name: str, separator: str = "/") -> str:
         """The ARN of a resource in this account and region."""
+        from aws_cdk import ArnFormat
+
         form = ArnFormat.SLASH_RESOURCE_NAME if separator == "/" else ArnFormat.COLON_RESOURCE_NAME
         return self.stack.format_arn(
             service=service, resource=resource, resource_name=name, arn_format=form

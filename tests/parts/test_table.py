@@ -19,7 +19,9 @@ SEAMS = {"command", *SERVERS, *ENGINES, "postgres", "action", "aws-cli", "wheel"
 
 @pytest.fixture(scope="module")
 def cases():
-    return collect()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("JSII_NODE", "/no/node")  # fails any test module that imports the CDK
+        return collect()
 
 
 def test_each_test_is_in_one_job_of_a_part(cases):
