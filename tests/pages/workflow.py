@@ -1,4 +1,4 @@
-"""Draws the README's diagram from the rendered state machine of the guard."""
+"""Draws the README's diagram from the rendered state machine of the blue/green pipeline."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from workflows.rendered import GOLDEN
 SHOWN = (
     *("ValidateRequest", "StartBuild", "RegisterTaskDefinition", "VerifyRaft", "CreateDeployment"),
     *("PollDeployment", "VerifyOutcome", "Deployed"),
-    *("StopDeployment", "RollingBack", "VerifyRollback", "RolledBack"),
+    *("StopDeployment", "PollRollback", "VerifyRollback", "RolledBack"),
 )
 
 
@@ -35,7 +35,7 @@ def _after(states: dict, name: str) -> Iterator[str]:
 
 def diagram() -> str:
     """In Mermaid's language. A state with a function is a box."""
-    states = json.loads((GOLDEN / "guard.asl.json").read_text(encoding="utf-8"))["States"]
+    states = json.loads((GOLDEN / "deploy.asl.json").read_text(encoding="utf-8"))["States"]
 
     def node(name: str) -> str:
         return name if states[name]["Type"] == "Task" else f"{name}([{name}])"

@@ -28,7 +28,7 @@ IN_LESS_TIME = ("--rate", "20", "--output", "json", "--fault", "lost-task")
 
 def test_from_an_empty_folder_to_the_templates(from_git: Installed) -> None:
     """Everything in the README that needs no AWS account."""
-    make, enter, *typed = (*in_block("README.md", "Rehearse"), *in_block("README.md", "Deploy"))
+    make, enter, *typed = in_block("README.md", "Provision it with the CDK")
     assert (make[0], enter[0]) == ("mkdir", "cd")
     folder = from_git.folder / make[1]
     folder.mkdir()
