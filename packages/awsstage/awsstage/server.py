@@ -309,6 +309,11 @@ def _handler() -> type[Any]:
                 self.wfile.write(body)
             self.wfile.flush()
 
+        def finish(self) -> None:
+            # Closing flushes the response again, which fails if the client has timed out.
+            with self.rfile, contextlib.suppress(ConnectionError):
+                super().finish()
+
         def _whole(self, environ: dict[str, Any]) -> bytes:
             if environ.get("wsgi.input_terminated"):
                 body = bytes(environ["wsgi.input"].read())

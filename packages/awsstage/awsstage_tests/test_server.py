@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import http.client
 import json
+import socket
 import subprocess
 import sys
 import threading
@@ -19,7 +20,7 @@ from awsstage.core.calls import Calls, iam_action, operation, signature
 from awsstage.core.patching import MotoChanged, expect
 from awsstage.core.shortcuts import TURN
 from awsstage.core.world import AWS_PORT, World
-from awsstage.server import EmbeddedAws
+from awsstage.server import EmbeddedAws, _server
 from awsstage.testing.plugin import Functions
 
 
@@ -269,3 +270,21 @@ def test_blocks_have_addresses_of_their_own() -> None:
 def test_an_operation_may_be_granted_under_another_name() -> None:
     assert iam_action("s3", "UploadPart") == "s3:PutObject"
     assert iam_action("s3", "AbortMultipartUpload") == "s3:AbortMultipartUpload"
+
+
+def test_a_client_that_gives_up_causes_no_traceback(capsys):
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        client = socket.create_connection(listening.getsockname())
+        client.sendall(b"GET / HTTP/1.1\r\nHost: aws\r\n\r\n")
+        connection, address = listening.accept()
+
+        def answer_too_late(environ, start_response):
+            client.close()
+            connection.shutdown(socket.SHUT_WR)  # the next write fails with EPIPE
+            start_response("200 OK", [])
+            return [b"late"]
+
+        with _server(listening, answer_too_late) as server:
+            server.process_request_thread(connection, address)
+    assert client.fileno() == -1
+    assert capsys.readouterr().err == ""
