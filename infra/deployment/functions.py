@@ -19,9 +19,8 @@ from infra import resources as imported_resources
 from infra.deployment.engine import EngineResources
 from infra.deployment.image_build import registry as image_registry
 from infra.packaging.packages import DATABASE_CA, Artifacts
+from infra.permissions.actions import NETWORK_INTERFACES, TRACING
 from infra.permissions.grants import (
-    NETWORK_INTERFACES,
-    TRACING,
     Arns,
     Grants,
     allow,

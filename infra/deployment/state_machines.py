@@ -17,7 +17,8 @@ from aws_cdk import aws_sqs as sqs
 from aws_cdk import aws_stepfunctions as sfn
 from constructs import Construct
 
-from infra.permissions.grants import LOG_DELIVERY, SAMPLED_TRACING, Arns, Grants, allow
+from infra.permissions.actions import LOG_DELIVERY, SAMPLED_TRACING
+from infra.permissions.grants import Arns, Grants, allow
 from infra.permissions.roles import anything_of, exact_role, role_of
 from quorumshift.config import Configuration
 from quorumshift.function_specs import PINGED

@@ -8,8 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from aws_cdk import ArnFormat, Stack
+
+from infra.permissions.actions import WITHOUT_RESOURCE
 from infra.resources import balancer_name
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.settings import bootstrap_table, evidence_group
@@ -18,84 +21,6 @@ from quorumshift.domain.deployment.marks import TAG as SUSPENDED_TAG
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
 from quorumshift.function_specs import TAG_A_TASK, action_of
 from quorumshift.names import Names
-
-if TYPE_CHECKING:  # importing the CDK starts Node, which readers of the constants don't need
-    from aws_cdk import Stack
-
-TRACING = ("xray:PutTraceSegments", "xray:PutTelemetryRecords")
-SAMPLED_TRACING = (*TRACING, "xray:GetSamplingRules", "xray:GetSamplingTargets")
-LOG_DELIVERY = tuple(
-    f"logs:{verb}"
-    for verb in (
-        "CreateLogDelivery",
-        "GetLogDelivery",
-        "UpdateLogDelivery",
-        "DeleteLogDelivery",
-        "ListLogDeliveries",
-        "PutResourcePolicy",
-        "DescribeResourcePolicies",
-        "DescribeLogGroups",
-    )
-)
-NETWORK_INTERFACES = tuple(
-    f"ec2:{verb}"
-    for verb in (
-        "CreateNetworkInterface",
-        "DescribeNetworkInterfaces",
-        "DescribeSubnets",
-        "DeleteNetworkInterface",
-        "AssignPrivateIpAddresses",
-        "UnassignPrivateIpAddresses",
-    )
-)
-
-# The service authorization reference lists no resource type for these
-# (https://docs.aws.amazon.com/service-authorization/latest/reference/).
-WITHOUT_RESOURCE = frozenset(
-    {
-        # Returns composite alarms only if granted on ``*`` (API reference of DescribeAlarms).
-        "cloudwatch:DescribeAlarms",
-        # A task set has no id before it is created. AWS's own policies for CodeDeploy grant all.
-        "ecs:CreateTaskSet",
-        # Real denials name ``*`` as its resource, although the reference lists a family.
-        "ecs:RegisterTaskDefinition",
-        "application-autoscaling:DescribeScalableTargets",
-        "cloudwatch:GetMetricData",
-        "codedeploy:GetDeploymentTarget",
-        "codedeploy:PutLifecycleEventHookExecutionStatus",
-        "codedeploy:StopDeployment",
-        "ecr:GetAuthorizationToken",
-        "ecs:DescribeTaskDefinition",
-        "ecs:ListTaskDefinitions",
-        "elasticloadbalancing:DescribeListeners",
-        "elasticloadbalancing:DescribeRules",
-        "elasticloadbalancing:DescribeTargetGroups",
-        "elasticloadbalancing:DescribeTargetHealth",
-        "states:SendTaskSuccess",
-        # For the logs of Step Functions.
-        "logs:CreateLogDelivery",
-        "logs:DeleteLogDelivery",
-        "logs:DescribeLogGroups",
-        "logs:DescribeResourcePolicies",
-        "logs:GetLogDelivery",
-        "logs:ListLogDeliveries",
-        "logs:PutResourcePolicy",
-        "logs:UpdateLogDelivery",
-        "xray:GetSamplingRules",
-        "xray:GetSamplingTargets",
-        "xray:PutTelemetryRecords",
-        "xray:PutTraceSegments",
-        # Lambda checks that a function's role may do these on any network interface before it
-        # puts the function into a VPC (AWS Lambda Developer Guide, "Giving Lambda functions
-        # access to resources in an Amazon VPC").
-        "ec2:AssignPrivateIpAddresses",
-        "ec2:CreateNetworkInterface",
-        "ec2:DeleteNetworkInterface",
-        "ec2:DescribeNetworkInterfaces",
-        "ec2:DescribeSubnets",
-        "ec2:UnassignPrivateIpAddresses",
-    }
-)
 
 _CHECKED_BY_SCALING = {
     "Effect": "Allow",
@@ -232,8 +157,6 @@ class Arns:
 
     def of(self, service: str, resource: str, name: str, separator: str = "/") -> str:
         """The ARN of a resource in this account and region."""
-        from aws_cdk import ArnFormat
-
         form = ArnFormat.SLASH_RESOURCE_NAME if separator == "/" else ArnFormat.COLON_RESOURCE_NAME
         return self.stack.format_arn(
             service=service, resource=resource, resource_name=name, arn_format=form

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from infra.permissions import callers
-from infra.permissions.grants import WITHOUT_RESOURCE
+from infra.permissions.actions import WITHOUT_RESOURCE
 from quorumshift.cli.commands.manual import pages, resolve
 from quorumshift.cli.errors import code_of
 from quorumshift.cli.main import parser

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from infra.permissions.grants import WITHOUT_RESOURCE
+from infra.permissions.actions import WITHOUT_RESOURCE
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.config import load
 from quorumshift.config.settings import Settings, evidence_group

@@ -10,7 +10,7 @@ import pytest
 
 from awsstage.core.calls import Call
 from benchmarks.grants import RECORD, SCENARIOS, read, text
-from infra.permissions.grants import NETWORK_INTERFACES
+from infra.permissions.actions import NETWORK_INTERFACES
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import Names
 from quorumshift_rehearsal.used_actions import used_actions

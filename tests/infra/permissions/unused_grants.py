@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from infra.permissions.grants import NETWORK_INTERFACES, TRACING
+from infra.permissions.actions import NETWORK_INTERFACES, TRACING
 from quorumshift.function_specs import READ_SECRET, action_of
 from quorumshift.names import RECOVER
 from quorumshift.states import SAVE_SNAPSHOT
