@@ -62,4 +62,4 @@ def test_the_quick_suite_has_one_end_to_end_deployment(cases):
 
 def test_the_seams_install_five_servers_and_a_browser(cases):
     needed = {name for case in cases if case.suite == EXTENDED for name in PARTS[row_of(case).part]}
-    assert needed == {"zookeeper", "nats", "consul", "nomad", "vault", "chromium"}
+    assert needed == {"zookeeper", "nats", "consul", "nomad", "vault", "chromium", "etcdutl"}
