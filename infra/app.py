@@ -12,6 +12,7 @@ from pathlib import Path
 
 from infra import terraform
 from infra.bundled_node import use_bundled_node
+from infra.jsii_cache import disable_cache_unless_private
 from infra.packaging import libraries
 from quorumshift import bundle
 from quorumshift.config import Configuration, load
@@ -55,6 +56,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         print(page(str(error)), file=sys.stderr)
         raise SystemExit(2) from None
     use_bundled_node()
+    disable_cache_unless_private()
     from infra.stacks import synthesize  # takes seconds, so the arguments are checked first
 
     try:

@@ -1,0 +1,28 @@
+"""Lets the CDK start when its package cache isn't private.
+
+jsii, the CDK's bridge to Node, crashes if another user could modify the cache. That includes a
+group-writable ``~/.cache``, and a container in which ``/home`` belongs to an unmapped user.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+import sys
+from pathlib import Path
+
+
+def disable_cache_unless_private() -> None:
+    """Call this before ``aws_cdk`` is imported. Without the cache, jsii unpacks the CDK into a
+    temporary folder on each run. The user's own cache settings take precedence."""
+    if sys.platform != "linux" or os.environ.get("JSII_RUNTIME_PACKAGE_CACHE_ROOT"):
+        return
+    cache = Path(os.path.expanduser("~/.cache/aws/jsii/package-cache")).resolve()
+    existing = filter(os.path.exists, (cache, *cache.parents))
+    if not all(_is_private(folder.stat()) for folder in existing):
+        os.environ.setdefault("JSII_RUNTIME_PACKAGE_CACHE", "disabled")
+
+
+def _is_private(folder: os.stat_result) -> bool:
+    is_shared = folder.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not folder.st_mode & stat.S_ISVTX
+    return folder.st_uid in (0, os.getuid()) and not is_shared
