@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import hashlib
 import ssl
 import threading
@@ -23,6 +24,10 @@ class Site(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     hosts: list[str]
 
+    def handle(self) -> None:
+        with contextlib.suppress(ConnectionError):  # the probe hangs up once it has seen enough
+            super().handle()
+
     def do_GET(self) -> None:
         self.hosts.append(self.headers["Host"])
         if self.path in ("/ws", "/liar"):
@@ -33,7 +38,6 @@ class Site(BaseHTTPRequestHandler):
             self.send_header("Connection", "Upgrade")
             self.send_header("Sec-WebSocket-Accept", base64.b64encode(digest).decode())
             self.end_headers()
-            self.close_connection = True  # what follows an upgrade isn't HTTP
             return
         if self.path == "/silent":
             self.rfile.read()  # until the client gives up
