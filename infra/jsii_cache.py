@@ -25,4 +25,5 @@ def disable_cache_unless_private() -> None:
 
 def _is_private(folder: os.stat_result) -> bool:
     is_shared = folder.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not folder.st_mode & stat.S_ISVTX
-    return folder.st_uid in (0, os.getuid()) and not is_shared
+    current_user = Path("/proc/self").stat().st_uid
+    return folder.st_uid in (0, current_user) and not is_shared

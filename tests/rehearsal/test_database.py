@@ -156,7 +156,8 @@ def test_only_what_the_dead_left_is_removed(tmp_path: Path) -> None:
     alive, dead = folders
     base = alive.path.parent
     foreign = base / f"{database_folder.PREFIX}of-nobody"
-    if os.getuid() == 0:
+    can_switch_users = database_folder.owner_of_server().uid is not None
+    if can_switch_users:
         foreign.mkdir()
         os.chown(foreign, 65534, 65534)
     dead.lock.close()
@@ -164,7 +165,7 @@ def test_only_what_the_dead_left_is_removed(tmp_path: Path) -> None:
         database_folder.sweep(base)
         assert alive.data.exists()
         assert not dead.path.exists()
-        assert foreign.exists() == (os.getuid() == 0)
+        assert foreign.exists() == can_switch_users
     finally:
         database_folder.remove_folder(alive)
         if foreign.exists():
