@@ -97,14 +97,14 @@ class AccountProbes:
             deployment, lambda seen: seen.turned or seen.over or seen.stage == BAKE_TIME
         )
         if seen.turned or seen.over:
-            raise ObservationFailed(f"the deployment ended before it could be probed: {seen}")
+            raise ObservationFailed(f"the deployment finished before the probe could run: {seen}")
         self._sandbox.protect(on=True, new=True)
         self._sandbox.stop(deployment)
-        self._note("all traffic has moved; protected the new task, and stopped the deployment")
+        self._note("all traffic has shifted; protected the new task and stopped the deployment")
         self._follow(deployment, lambda seen: _gone(seen) or not seen.share)
         held = self._watch(deployment, lambda seen: not seen.new, BACK_SECONDS)
         self._sandbox.protect(on=False, new=True)
-        self._note("unprotected the new task")
+        self._note("removed protection from the new task")
         released = self._watch(deployment, lambda seen: not seen.new, RELEASED_SECONDS)
         self._follow(deployment, lambda seen: seen.over)
         # A task that stays without protection too says nothing about protection.
@@ -127,11 +127,11 @@ class AccountProbes:
         self._sandbox.protect(on=True, new=True)
         self._sandbox.stop(deployment)
         self._sandbox.release()
-        self._note("protected the new task, and stopped the deployment; the hook now succeeds")
+        self._note("protected the new task, stopped the deployment and let the hook succeed")
         self._watch(deployment, lambda seen: _gone(seen) or seen.stage == "CLEAN_UP", BACK_SECONDS)
         seen = self._watch(deployment, lambda seen: not seen.new, HELD_SECONDS)
         self._sandbox.protect(on=False, new=True)
-        self._note("unprotected the new task")
+        self._note("removed protection from the new task")
         ended = self._follow(deployment, lambda seen: seen.over)
         if ended.status != ROLLED_BACK or (seen.new and seen.share):
             return ""  # the task may have stayed because the rollback did not get to it
@@ -141,12 +141,12 @@ class AccountProbes:
 
     def _protected(self) -> str:
         self._sandbox.protect(on=True)
-        self._note("protected the old task, and deployed")
+        self._note("protected the old task and started a deployment")
         deployment = self._sandbox.deploy()
         self._follow(deployment, lambda seen: seen.over or seen.stage == "CLEAN_UP" or not seen.old)
         seen = self._watch(deployment, lambda seen: seen.over or not seen.old, HELD_SECONDS)
         self._sandbox.protect(on=False)
-        self._note("unprotected the old task")
+        self._note("removed protection from the old task")
         ended = self._follow(deployment, lambda seen: seen.over)
         if ended.status != SUCCESSFUL:
             return ""
@@ -175,7 +175,7 @@ class AccountProbes:
         seen = self._watch(deployment, lambda seen: seen.turned or seen.over, ALARM_SECONDS)
         answer = "false" if seen.turned else ""
         self._sandbox.release()
-        self._note("the hook now succeeds")
+        self._note("letting the hook succeed")
         if not answer:
             seen = self._watch(deployment, lambda seen: seen.turned or seen.over, ALARM_SECONDS)
             answer = "true" if seen.turned else ""
@@ -194,7 +194,9 @@ class AccountProbes:
         answer = "" if seen.turned else str(seen.stage == "BAKE_TIME").lower()
         unseen = max(later - earlier for earlier, later in pairwise(self._looks))
         if answer == "false" and unseen > BAKED_SECONDS:
-            self._note(f"{unseen:.0f} s passed between two looks, which is time enough for a bake")
+            self._note(
+                f"{unseen:.0f} s passed between two polls, so the probe may have missed a bake"
+            )
             answer = ""
         if seen.stage == "BAKE_TIME":
             self._sandbox.stop(deployment)
@@ -212,7 +214,8 @@ class AccountProbes:
         left = self._sandbox.tasks()
         found = {"serving": len(left & first), "completed": len(left & before)}
         self._note(
-            f"tasks of the first deployment: {found['serving']}; from before: {found['completed']}"
+            f"tasks from the first deployment: {found['serving']}; original tasks: "
+            f"{found['completed']}"
         )
         self._sandbox.release()
         self._follow(second, lambda seen: seen.over)
@@ -226,7 +229,9 @@ class AccountProbes:
         answer = ""
         if not seen.over:
             stopped = self._sandbox.stop(deployment)
-            self._note(f"ECS {'agrees' if stopped else 'refuses'} to stop the deployment")
+            self._note(
+                f"ECS {'accepted' if stopped else 'rejected'} the request to stop the deployment"
+            )
             answer = str(stopped).lower()
         self._sandbox.protect(on=False)
         self._follow(deployment, lambda seen: seen.over)
@@ -234,7 +239,7 @@ class AccountProbes:
 
     def _details(self) -> str:
         shown = self._sandbox.shows_details()
-        self._note(f"the details of the hook are {'shown' if shown else 'missing'}")
+        self._note(f"ECS {'returned' if shown else 'did not return'} the hookDetails")
         return str(shown).lower()
 
     def _order(self) -> str:
@@ -242,7 +247,7 @@ class AccountProbes:
         self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(SHIFT))
         seen = self._watch(deployment, lambda seen: seen.over or bool(seen.share), SHIFT_SECONDS)
         self._sandbox.release()
-        self._note("the hook now succeeds")
+        self._note("letting the hook succeed")
         self._follow(deployment, lambda seen: seen.over)
         return "" if seen.over or seen.turned else str(not seen.share).lower()
 
@@ -256,8 +261,8 @@ class AccountProbes:
         )
         seen = self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(HANDOVER))
         if seen.over:
-            raise ObservationFailed(f"the deployment ended before it could be probed: {seen}")
-        self._note("all traffic has moved, and the hook is pending")
+            raise ObservationFailed(f"the deployment finished before the probe could run: {seen}")
+        self._note("all traffic has shifted, and the hook is pending")
         return deployment
 
     def _measure(self, *, bad: bool) -> None:
@@ -265,9 +270,9 @@ class AccountProbes:
         deadline = self._clock.now() + LONGEST_SECONDS
         while not self._sandbox.measure(bad=bad):
             if self._clock.now() > deadline:
-                raise ObservationFailed("the alarm does not react to its metric")
+                raise ObservationFailed("the alarm did not change state after its metric changed")
             self._clock.sleep(PAUSE_SECONDS)
-        self._note(f"the alarm {'rings' if bad else 'is quiet'}")
+        self._note(f"the alarm is {'firing' if bad else 'not firing'}")
 
     def _follow(self, deployment: str, holds: Callable[[Seen], bool]) -> Seen:
         """Poll the deployment until ``holds`` is true. Raises ``ObservationFailed`` on timeout."""

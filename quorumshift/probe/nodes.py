@@ -48,7 +48,7 @@ def read_nodes(urls: Sequence[str], spare: str) -> Nodes:
         port = given[-1].port or port
         places.append((_host(given[-1]), port))
     if any(url.scheme != scheme for url in given):
-        raise InvalidRequest("all nodes must have the same scheme, as the tasks of a service have")
+        raise InvalidRequest("all node URLs must use the same scheme (http or https)")
     at_host = Counter(host for host, _ in set(places))
     addresses = [
         host if (at_host[host], own) == (1, port) else f"{url_host(host)}:{own}"
@@ -70,12 +70,14 @@ def _local_name(urls: Sequence[SplitResult]) -> str:
 
 def _url(text: str, scheme: str) -> SplitResult:
     if "@" in text:
-        raise InvalidRequest("a URL holds a user; put user and password into --secret-file")
+        raise InvalidRequest(
+            "node URLs can't contain credentials; pass the user and password with --secret-file"
+        )
     with contextlib.suppress(ValueError):
         url = urlsplit(text if "//" in text else f"{scheme}://{text}")
         if url.scheme in _PORTS and url.port != 0 and not url.path.strip("/"):
             return url
-    raise InvalidRequest(f"{text!r} is no URL like http://10.0.0.1:8081")
+    raise InvalidRequest(f"{text!r} is not a valid node URL, such as http://10.0.0.1:8081")
 
 
 def _host(url: SplitResult) -> str:
@@ -83,7 +85,6 @@ def _host(url: SplitResult) -> str:
     host = LOCALHOST if url.hostname == "localhost" else ip_address(url.hostname or "")
     if host is None:
         raise InvalidRequest(
-            f"{url.geturl()!r}: nodes are named by IP address, such as 10.0.0.1, as tasks are, "
-            "or as localhost"
+            f"{url.geturl()!r}: the host must be localhost or an IP address, such as 10.0.0.1"
         )
     return host

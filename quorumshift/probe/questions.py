@@ -42,216 +42,248 @@ class Question:
 
 
 _UNSAFE = (
-    'do not use engine = "ecs" for a cluster that you need: any rollback after votes have moved, '
-    "also by an alarm, can cost the quorum, and no setting prevents that "
-    "(docs/blue-green/engines.md, "
-    '"The one case that is not safe").'
+    'don\'t use engine = "ecs" in production. Any rollback after votes have moved, including one '
+    "that an alarm triggers, could lose the quorum, and no setting prevents that (see "
+    "docs/blue-green/engines.md#the-one-case-that-is-not-safe)."
 )
 CODEDEPLOY_PROTECTS = Question(
     "codedeploy_protects",
-    "CodeDeploy rolls a deployment back, and a new task is protected. Does the task stay?",
-    "We lock votes with this protection. With CodeDeploy, nothing else keeps the votes of the new "
-    "tasks alive in a rollback.",
+    "When CodeDeploy rolls back a deployment, does a new task with scale-in protection keep "
+    "running?",
+    "quorumshift locks voters with scale-in protection. During a CodeDeploy rollback, nothing "
+    "else keeps the new voters running.",
     (
-        Meaning("true", "Locks hold in a rollback."),
+        Meaning("true", "Locked tasks keep running during a rollback."),
         Meaning(
             "false",
-            'Do not use engine = "codedeploy" for a cluster that you need: any rollback after '
-            "votes have moved can cost the quorum. Run `quorumshift probe guards_rollback` to see "
+            'Don\'t use engine = "codedeploy" in production, because any rollback after votes '
+            "have moved could lose the quorum. Run `quorumshift probe guards_rollback` to see "
             'whether engine = "ecs" is safe.',
         ),
     ),
 )
 PROTECTED = Question(
     "protected",
-    "A deployment has moved the traffic, and an old task is still protected. Does the deployment "
-    "wait for the task, leave it running, or end it?",
-    "We lock votes with this protection. It is what keeps a vote alive if a handover stops "
-    "half-way.",
+    "If an old task still has scale-in protection after the traffic shift, does the deployment "
+    "wait for the task, leave it running, or stop it?",
+    "quorumshift locks voters with scale-in protection, which keeps them running if a handover "
+    "is interrupted.",
     (
-        Meaning("wait", "Locks hold. The deployment ends when they are released."),
-        Meaning("leave", "Locks hold. Old tasks may run for a while after a deployment has ended."),
+        Meaning("wait", "Locks work. The deployment finishes once the old tasks are unlocked."),
+        Meaning(
+            "leave",
+            "Locks work. Old tasks may keep running for a while after the deployment finishes.",
+        ),
         Meaning(
             "end",
-            "Locks do not hold. That alone costs no vote, because the votes move before old tasks "
-            f"end. Now run `quorumshift probe rollback`. If it says move-end-ask, {_UNSAFE}",
+            "ECS ignores the locks. This is safe on its own, because the votes move before the "
+            "old tasks stop. Run `quorumshift probe rollback` next. If the result is "
+            f"move-end-ask, {_UNSAFE}",
         ),
     ),
 )
 ROLLBACK = Question(
     "rollback",
-    "A deployment is stopped after all traffic has moved. In which order does ECS ask the hooks, "
-    "move the traffic back, and end the new tasks?",
-    "The new tasks may have votes by then. Our hook holds the rollback until the old tasks have "
-    "them back.",
+    "If a deployment is stopped after all traffic has shifted, in which order does ECS call the "
+    "hooks (ask), shift the traffic back (move), and stop the new tasks (end)?",
+    "The new tasks may already be voters. quorumshift's hook pauses the rollback until the votes "
+    "are back on the old tasks.",
     (
-        Meaning("ask-move-end", "The new tasks live until our hook has the votes back."),
-        Meaning("move-ask-end", "The same, and users are back on the old tasks at once."),
+        Meaning(
+            "ask-move-end",
+            "The new tasks keep running until quorumshift's hook has moved the votes back.",
+        ),
+        Meaning(
+            "move-ask-end",
+            "Traffic returns to the old tasks immediately, and the new tasks keep running until "
+            "the votes have moved back.",
+        ),
         Meaning(
             "move-end-ask",
-            "Our hook comes too late, and only locks keep the votes of the new tasks alive. Now "
-            f"run `quorumshift probe protected`. If it says end, {_UNSAFE}",
+            "ECS calls the hook too late, so only locks keep the new voters running. Run "
+            f"`quorumshift probe protected` next. If the result is end, {_UNSAFE}",
         ),
     ),
 )
 GUARDS = Question(
     "guards_rollback",
-    "A service with a test rule is rolled back. Does ECS ask the hook at TEST_TRAFFIC_SHIFT, and "
-    "keep the new tasks as long as that asks for more time?",
-    "It is the only hook of ours in a rollback. It holds it until the old tasks have the votes "
-    "back.",
+    "When a service with a test listener rule rolls back, does ECS call the TEST_TRAFFIC_SHIFT "
+    "hook and keep the new tasks running while the hook is pending?",
+    "This is quorumshift's only hook during a rollback. It pauses the rollback until the votes "
+    "are back on the old tasks.",
     (
-        Meaning("true", "The new tasks live until our hook has the votes back."),
+        Meaning(
+            "true", "The new tasks keep running until quorumshift's hook has moved the votes back."
+        ),
         Meaning(
             "false",
-            "Only locks keep the votes of the new tasks alive. Now run `quorumshift probe "
-            f"protects_in_rollback`. If it says false, {_UNSAFE}",
+            "Only locks keep the new voters running. Run `quorumshift probe "
+            f"protects_in_rollback` next. If the result is false, {_UNSAFE}",
         ),
     ),
 )
 PROTECTS = Question(
     "protects_in_rollback",
-    "A deployment is rolled back, and a new task is protected. Does the task stay?",
-    "We lock votes with this protection. It keeps those of the new tasks alive if our hook cannot "
-    "hold the rollback.",
+    "When ECS rolls back a deployment, does a new task with scale-in protection keep running?",
+    "quorumshift locks voters with scale-in protection, which keeps the new voters running if "
+    "its hook can't pause the rollback.",
     (
-        Meaning("true", "Locks hold in a rollback."),
+        Meaning("true", "Locked tasks keep running during a rollback."),
         Meaning(
             "false",
-            "Only our hook keeps the votes of the new tasks alive. Now run `quorumshift probe "
-            f"guards_rollback`. If it says false, {_UNSAFE}",
+            "Only quorumshift's hook keeps the new voters running. Run `quorumshift probe "
+            f"guards_rollback` next. If the result is false, {_UNSAFE}",
         ),
     ),
 )
 ALARMS = Question(
     "alarms_wait_for_hooks",
-    "An alarm of the deployment rings while a hook asks for more time. Does the rollback wait for "
-    "the hook?",
-    "Votes move while our last hook asks for more time, and that takes minutes.",
+    "If a deployment alarm fires while a hook is pending, does ECS wait for the hook before it "
+    "rolls back?",
+    "quorumshift's last hook stays pending for several minutes while the votes move.",
     (
-        Meaning("false", "The rollback begins at once, and the handover turns back."),
+        Meaning("false", "The rollback starts immediately, and the handover is reversed."),
         Meaning(
             "true",
-            "ECS itself reacts after the handover. `deploy` looks at the alarms too, and stops the "
-            "deployment before that.",
+            "ECS doesn't react until the handover finishes. However, `deploy` also monitors the "
+            "alarms, and stops the deployment sooner.",
         ),
     ),
 )
 BAKE = Question(
     "bakes_for_alarms",
-    "`[alarms]` are on, and the deployment asks for a bake time of 0 minutes. Does it stay in "
-    "BAKE_TIME all the same?",
-    "The votes have moved by then. As long as this time lasts, an alarm can still roll back.",
+    "With `[alarms]` enabled and a bake time of 0 minutes, does the deployment still wait in the "
+    "BAKE_TIME stage?",
+    "An alarm can still trigger a rollback during this stage, after the votes have moved.",
     (
-        Meaning("false", "Nothing can roll back once the votes have moved."),
+        Meaning("false", "The deployment can't roll back once the votes have moved."),
         Meaning(
             "true",
-            "It is as if you had set `bake_minutes`: a rollback also has to bring the votes back, "
-            "which our hooks do.",
+            "The effect is the same as setting `bake_minutes`. If the deployment rolls back, "
+            "quorumshift's hooks move the votes back too.",
         ),
     ),
 )
 SURVIVOR = Question(
     "survivor",
-    "A second deployment begins when the first one has moved all traffic. Which tasks does it "
+    "If a second deployment starts after the first has shifted all traffic, which tasks does ECS "
     "keep?",
-    "The first deployment may have moved votes. Our hook at RECONCILE_SERVICE brings all votes to "
-    "the tasks that stay, before the others end.",
+    "The first deployment may have moved votes. quorumshift's RECONCILE_SERVICE hook moves all "
+    "votes to the tasks that ECS keeps, before the others stop.",
     (
-        Meaning("serving", "Those that serve. Few votes have to move, or none."),
-        Meaning("completed", "Those from before the first deployment. All votes may have to move."),
+        Meaning(
+            "serving",
+            "ECS keeps the tasks that are serving traffic, so few votes have to move, if any.",
+        ),
+        Meaning(
+            "completed",
+            "ECS keeps the tasks from before the first deployment, so all votes may have to move.",
+        ),
     ),
 )
 LATE_STOP = Question(
     "stops_in_clean_up",
-    "The old tasks end. Can the deployment still be stopped?",
-    "All votes are with the new tasks, and the old ones may be gone.",
+    "Can a deployment still be stopped once ECS has begun stopping the old tasks?",
+    "By then the new tasks have all the votes, and the old tasks may be gone.",
     (
-        Meaning("false", "A stop comes too late, and ECS says so."),
+        Meaning("false", "ECS rejects the request, because it's too late to stop the deployment."),
         Meaning(
             "true",
-            "ECS starts old tasks again, and our hooks move the votes to them, as in any rollback.",
+            "ECS starts tasks with the old revision, and quorumshift's hooks move the votes to "
+            "them, as in any rollback.",
         ),
     ),
 )
 DETAILS = Question(
     "shows_hook_details",
-    "A hook is given `hookDetails`. Does ECS show them again, with the service and its deployment?",
-    "They hold the mark by which a step that is repeated finds its own deployment.",
+    "Does ECS return a hook's `hookDetails` when you describe the service and its deployment?",
+    "quorumshift stores a marker there, so that a retried step can find the deployment that it "
+    "started.",
     (
-        Meaning("true", "The mark is there at once, and hooks of your own keep their details."),
+        Meaning(
+            "true", "The marker is available immediately, and your own hooks keep their details."
+        ),
         Meaning(
             "false",
-            "The mark is known only when our first hook has been called. Give hooks of your own no "
-            "details: our deployments could not read them, and would take them away.",
+            "The marker isn't available until ECS calls quorumshift's first hook. Don't set "
+            "details on your own hooks: quorumshift can't read them, so its deployments would "
+            "remove them.",
         ),
     ),
 )
 ORDER = Question(
     "asks_before_shift",
-    "The traffic is to move to the new tasks. Does ECS ask the hooks of that shift before it does?",
-    "Our checks run one stage earlier. It matters for hooks of your own.",
+    "Does ECS call the traffic shift hooks before it shifts traffic to the new tasks?",
+    "This affects only your own hooks. quorumshift's checks run one stage earlier.",
     (
-        Meaning("true", "A hook at a shift keeps users from the new tasks until it says yes."),
-        Meaning("false", "Users come first. Put your own checks at PRE_PRODUCTION_TRAFFIC_SHIFT."),
+        Meaning("true", "The new tasks get no traffic until the hook succeeds."),
+        Meaning(
+            "false",
+            "Traffic shifts before the hook runs, so run your own checks at "
+            "PRE_PRODUCTION_TRAFFIC_SHIFT.",
+        ),
     ),
 )
 SUPERSEDED = Question(
     "superseded",
-    "A second rolling deployment begins during a first one, of which a task is protected. Does the "
-    "second leave that task running, wait for it, or stop it?",
-    "The task may have got a vote already, and only its lock keeps it.",
+    "If a second rolling deployment starts while a task from the first has scale-in protection, "
+    "does ECS leave that task running, wait for it, or stop it?",
+    "The task may already be a voter, and only its lock keeps it running.",
     (
-        Meaning("leave", "Locks hold. ECS may report success before the last node is replaced."),
-        Meaning("wait", "Locks hold. The second deployment ends when they are released."),
+        Meaning(
+            "leave", "Locks work, but ECS may report success before the last node is replaced."
+        ),
+        Meaning("wait", "Locks work. The second deployment finishes once the tasks are unlocked."),
         Meaning(
             "end",
-            "Locks do not hold, against ECS's guide. A second deployment or a rollback can stop "
-            'every new voter at once: do not use engine = "rolling" for a cluster that you need.',
+            "ECS ignores the locks, contrary to its documentation. A second deployment or a "
+            'rollback could stop every new voter at once, so don\'t use engine = "rolling" in '
+            "production.",
         ),
     ),
 )
 PROTECTS_OUTDATED = Question(
     "protects_outdated",
-    "A rolling deployment waits for protected tasks. Can their protection be renewed?",
-    "While a deployment is held, the old tasks run only as long as their locks last.",
+    "Can a task's scale-in protection be renewed while a rolling deployment is waiting for that "
+    "task?",
+    "While a deployment is held, the old tasks keep running only until their locks expire.",
     (
-        Meaning("true", "A hold can last as long as you need."),
+        Meaning("true", "A deployment can be held for as long as you need."),
         Meaning(
             "false",
-            "A hold ends with the locks, 48 hours after their last renewal at most. It is rolled "
-            "back before that, so do not set deployment.roll_back_others = false.",
+            "A deployment can be held only until the locks expire, at most 48 hours after their "
+            "last renewal. The guard needs to roll back before then, so don't set "
+            "deployment.roll_back_others = false.",
         ),
     ),
 )
 STOPS_RELEASED = Question(
     "stops_released",
-    "A rolling deployment waits for a protected task. Does ECS stop it within a minute of its "
-    "release?",
-    "Each node of a rolling deployment waits for that.",
+    "During a rolling deployment, does ECS stop a task within a minute after its scale-in "
+    "protection is removed?",
+    "This delay applies to every node in a rolling deployment.",
     (
-        Meaning("at-once", "ECS adds less than a minute to each node."),
+        Meaning("at-once", "ECS adds less than a minute per node."),
         Meaning(
             "late",
-            "No vote is at risk. Add the time that is shown below to deployment.node_minutes, and "
-            "for each node to deadline_minutes.",
+            "The quorum is not at risk. Add the measured delay to deployment.node_minutes, and "
+            "add it once per node to deadline_minutes.",
         ),
     ),
 )
 COUNTS_STOPPING = Question(
     "counts_stopping",
-    "A protected task is stopping. Does it still count towards the tasks that may be protected?",
-    "ECS protects no more tasks than the service wants, and the successor of a lost voter needs a "
-    "lock.",
+    "Does a protected task that is stopping still count toward the limit on protected tasks?",
+    "ECS protects at most desiredCount tasks, and a failed voter's replacement needs a lock too.",
     (
-        Meaning("true", "The successor's vote may have no lock until the old task has stopped."),
-        Meaning("false", "The successor's vote can be locked at once."),
+        Meaning("true", "The replacement may stay unlocked until the old task has stopped."),
+        Meaning("false", "The replacement can be locked immediately."),
     ),
 )
 KEEPS_TASKS = Question(
     "rollback_keeps_tasks",
-    "ECS rolls a rolling deployment back. Do the old tasks that still run stay?",
-    "Tasks that ECS replaces in a rollback must give up their votes one at a time, too.",
+    "When ECS rolls back a rolling deployment, does it keep the old tasks that are still running?",
+    "Any voters that ECS replaces during a rollback also have to be replaced one at a time.",
     (
         Meaning("true", "A rollback replaces only the new nodes."),
         Meaning("false", "A rollback replaces every node, and takes as long as a deployment."),
@@ -259,26 +291,34 @@ KEEPS_TASKS = Question(
 )
 ROLLING_HOOKS = Question(
     "rolling_hooks",
-    "A service with rolling deployments has lifecycle hooks. At which stages does ECS invoke them?",
-    "We use none there. It matters for hooks of your own.",
+    "At which stages of a rolling deployment does ECS invoke lifecycle hooks?",
+    "This affects only your own hooks. quorumshift uses none in rolling deployments.",
     (
-        Meaning("none", "Make a check of each hook (docs/reference/checks.md)."),
-        Meaning("pre-scale-up", "Only a hook at PRE_SCALE_UP runs, before the first new task."),
-        Meaning("all", "Hooks of later stages run too, but not between two nodes."),
+        Meaning(
+            "none",
+            "Convert each of your hooks to a [[checks]] entry (see docs/reference/checks.md).",
+        ),
+        Meaning(
+            "pre-scale-up", "Only the PRE_SCALE_UP hook runs, before the first new task starts."
+        ),
+        Meaning(
+            "all",
+            "Hooks also run at later stages, but not between one node's replacement and the next.",
+        ),
     ),
 )
 PROTECTS_DRAINING = Question(
     "protects_draining",
-    "An instance is drained, and a task on it is protected. Does the task stay? Name an empty "
-    "instance with --instance.",
-    "We replace the voters of draining instances one at a time. Only their locks make ECS wait for "
-    "that.",
+    "When an EC2 instance is drained, does a task with scale-in protection keep running? Pass an "
+    "empty instance with --instance.",
+    "quorumshift replaces the voters on draining instances one at a time, and relies on locks to "
+    "make ECS wait.",
     (
-        Meaning("true", "Several instances may be drained at once."),
+        Meaning("true", "You can drain several instances at once."),
         Meaning(
             "false",
-            "Only the percentages of each service hold a drain back. With a service for each node, "
-            "drain one instance at a time.",
+            "Only each service's deployment percentages limit how many tasks stop. If you run "
+            "one service per node, drain one instance at a time.",
         ),
     ),
 )
@@ -353,7 +393,7 @@ class Seen:
     def __str__(self) -> str:
         stage = f" at {self.stage}" if self.stage else ""
         reason = f" ({self.reason})" if self.reason else ""
-        share = "" if self.share is None else f", {self.share} % of the traffic to the new ones"
+        share = "" if self.share is None else f", {self.share}% of traffic on new tasks"
         return f"{self.status}{stage}: old tasks {self.old}, new tasks {self.new}{share}{reason}"
 
 

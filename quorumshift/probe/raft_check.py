@@ -29,7 +29,7 @@ NOBODY = "9007199254740881"
 """A Raft id that no member has, valid both as a number and as a string."""
 PAUSE = 0.2
 """The pause between two polls, in seconds."""
-_PAGE = "docs/servers/your-own-raft.md has a table of what each call must answer"
+_PAGE = "see docs/servers/your-own-raft.md for the response that each call must return"
 _STATUS, _MEMBERS, _COPIES = "status", "members", "copies"
 _OF_A_CLUSTER = ("every node answers", "member list", "health", "handover")
 _UNKNOWN, _LEADER = "members that do not exist", "leadership"
@@ -38,13 +38,13 @@ _OF_A_SPARE = (_ADMIT, _AGAIN, _PROMOTE)
 _LATE_SECONDS = 1.0
 """How long after its request a change may still be applied; then a node gives up."""
 _HERE = {
-    "tls": "write https:// in the URL",
-    "secret": "give the secret with --secret-file",
-    "tls_name": "give the name with --tls-name",
+    "tls": "use an https:// URL",
+    "secret": "pass the secret with --secret-file",
+    "tls_name": "pass the name with --tls-name",
     "grpc": "add --grpc",
 }
 """A ``[raft]`` key that advice may name → the equivalent advice for this command."""
-_NOT_SHOWN = "it was answered as done, and the leader's member list does not show it"
+_NOT_SHOWN = "the request succeeded, but the leader's member list does not show the change"
 
 
 class RaftCheck:
@@ -76,15 +76,17 @@ class RaftCheck:
         known = " ".join(view.unsupported)
         here = [_HERE[key] for key in _HERE if re.search(rf"raft\.{key}\b", known)]
         if silent or here:
-            fix = known or f"{self._api.fields} has every field"
-            fix += f" (Here: {'; '.join(here)}.)" if here else ""
-            checks.fail(_STATUS, "; ".join(silent) or "the nodes do not let us in", fix)
-            checks.skip(because("a node does not answer as agreed"), _MEMBERS, *_OF_A_CLUSTER)
+            fix = known or f"see {self._api.fields} for the required fields"
+            fix += f" (For this command, {'; '.join(here)}.)" if here else ""
+            checks.fail(_STATUS, "; ".join(silent) or "the nodes denied access", fix)
+            checks.skip(because("a node did not return a valid status"), _MEMBERS, *_OF_A_CLUSTER)
             return checks.group()
-        checks.ok(_STATUS, f"all {len(self._addresses)} nodes answer as agreed")
+        checks.ok(_STATUS, f"all {len(self._addresses)} nodes returned a valid status")
         if wrong := _odd_members(view, self._addresses):
             checks.fail(_MEMBERS, *wrong)
-            checks.skip(because("the members are not the nodes that were named"), *_OF_A_CLUSTER)
+            checks.skip(
+                because("the member list doesn't match the nodes that you passed"), *_OF_A_CLUSTER
+            )
             return checks.group()
         checks.ok(_MEMBERS, listed(one.address for one in view.members))
         if self._api.gaps:
@@ -116,7 +118,7 @@ class RaftCheck:
         if copies.agreement is Agreement.UNSUPPORTED:
             checks.skip(because(copies.what), _COPIES)
         else:
-            fix = f"do what the sentence says, then check again; see {self._api.manual}"
+            fix = f"resolve the problem above, then run the check again; see {self._api.manual}"
             checks.require(copies.allows, _COPIES, copies.sentence, fix)
 
     def changes(self, spare: str) -> Group:
@@ -126,17 +128,17 @@ class RaftCheck:
         view = self._raft.observe(self._addresses)
         usable = view.membership is Membership.CONFIRMED and not view.unsupported
         if self._silent() or not usable or _odd_members(view, self._addresses):
-            why = because("the cluster is not well, and may not stand a change")
-            why = because("no change through this API is safe") if self._api.gaps else why
+            why = because("the cluster is unhealthy, so a change would be unsafe")
+            why = because("this API can't change the membership safely") if self._api.gaps else why
             checks.skip(why, _UNKNOWN, _LEADER, *_OF_A_SPARE, _REMOVE)
             return checks.group()
         self._ask_for_nobody(checks, view)
         self._move_leadership(checks, view)
         if not spare:
-            why = because("no node outside was named with --spare")
+            why = because("you didn't pass a spare node with --spare")
             checks.skip(why, *_OF_A_SPARE, _REMOVE)
         elif _at(view, spare):
-            checks.skip(because(f"{spare} is a member"), *_OF_A_SPARE, _REMOVE)
+            checks.skip(because(f"{spare} is already a member"), *_OF_A_SPARE, _REMOVE)
         else:
             self._admit(checks, spare)
             self._remove(checks, spare)
@@ -146,13 +148,13 @@ class RaftCheck:
         """Run the checks that are possible through an API too limited for a handover."""
         where: dict[str | None, str] = {one.raft_id: one.address for one in view.members}
         named = {where.get(one.leader, "nobody") for one in view.reports.values()}
-        fix = "wait for the election to end; if it does not, read the nodes' logs"
+        fix = "wait for the election to finish; if it doesn't, check the nodes' logs"
         agreed = len(named) == 1 and "nobody" not in named
-        checks.require(agreed, "leader", f"the nodes name {listed(named)}", fix)
+        checks.require(agreed, "leader", f"the nodes report {listed(named)} as the leader", fix)
         voters = listed(one.address for one in view.members if one.role is RaftRole.VOTER)
-        seen = f"{voters}, which no quorum can confirm" if voters else " ".join(view.unknown)
-        checks.require(bool(voters), "voters", seen, "name the voters of one cluster")
-        checks.skip(because("this API tells too little"), "member list", "health")
+        seen = f"{voters} (not confirmed by a quorum)" if voters else " ".join(view.unknown)
+        checks.require(bool(voters), "voters", seen, "pass the voters of a single cluster")
+        checks.skip(because("this API doesn't report enough information"), "member list", "health")
         checks.fail("handover", "; ".join(self._api.gaps), self._api.remedy)
 
     def _silent(self) -> list[str]:
@@ -167,17 +169,19 @@ class RaftCheck:
             try:
                 self._raft.remove(NOBODY, [address])
             except QuorumshiftError as error:
-                wrong["a removal must succeed (204), for there is nothing left to do"] = error
-        well = "their removal is done already"
+                wrong["removing an unknown member must succeed (204), but failed"] = error
+        well = "removing an unknown member is a no-op"
         try:
             if self._raft.dialect.learners_at_a_time:
-                well = f"their promotion is refused, and {well}"
+                well = f"{well}, and promoting one is rejected"
                 self._raft.promote(NOBODY, self._addresses)
-                wrong["a promotion must be refused (409), and succeeded"] = None
+                wrong["promoting an unknown member must be rejected (409), but succeeded"] = None
         except ChangeRefused:
             pass
         except Transient as error:
-            wrong["a promotion must be refused for good (409)"] = error
+            wrong[
+                "promoting an unknown member must be rejected (409), but returned a retryable error"
+            ] = error
         said = [f"{what}: {error}" if error else what for what, error in wrong.items()]
         seen = "; ".join(said) or well
         checks.require(not wrong, _UNKNOWN, seen, _PAGE)
@@ -185,21 +189,29 @@ class RaftCheck:
     def _move_leadership(self, checks: Checklist, view: RaftView) -> None:
         """Transfer leadership to another voter, and back."""
         if not self._raft.dialect.leadership_transfer:
-            checks.skip(because("it cannot be moved: a handover ends the leader's task"), _LEADER)
+            checks.skip(
+                because(
+                    "this server can't transfer leadership (a handover stops the leader's task "
+                    "instead)"
+                ),
+                _LEADER,
+            )
             return
         leader = _leader(view)
         others = [one for one in view.members if one.role is RaftRole.VOTER]
         other = next((one for one in others if one.raft_id != leader), None)
         first = next((one for one in others if one.raft_id == leader), None)
         if first is None or other is None:
-            checks.skip(because("there is one voter only" if first else "no voter leads"), _LEADER)
+            checks.skip(
+                because("there is only one voter" if first else "there is no leader"), _LEADER
+            )
             return
         if not self._api.aimed_transfer:
             why = self._until(
                 lambda: self._raft.transfer(other.raft_id, self._via()),
                 lambda now: _leader(now) not in (None, leader),
             )
-            checks.require(not why, _LEADER, why or f"{first.address} gave it up", _PAGE)
+            checks.require(not why, _LEADER, why or f"{first.address} stepped down", _PAGE)
             return
         for whom in (other, first):
 
@@ -210,9 +222,11 @@ class RaftCheck:
                 return _leader(now) == raft_id
 
             if why := self._until(move, leads, always=whom is first):
-                checks.fail(_LEADER, f"it did not move to {whom.address}: {why}", _PAGE)
+                checks.fail(
+                    _LEADER, f"could not transfer leadership to {whom.address}: {why}", _PAGE
+                )
                 return
-        checks.ok(_LEADER, f"moved to {other.address} and back")
+        checks.ok(_LEADER, f"transferred to {other.address} and back")
 
     def _admit(self, checks: Checklist, spare: str) -> None:
         """Add the node as a learner twice, then promote it; without learners, as a voter twice."""
@@ -240,27 +254,27 @@ class RaftCheck:
                 checks.skip(because(f"{name} failed"), *_OF_A_SPARE[at + 1 :])
                 return
             checks.ok(name, f"{spare} is a {standing.value}")
-        checks.skip(because("this Raft has no learners"), *_OF_A_SPARE[len(steps) :])
+        checks.skip(because("this server doesn't support learners"), *_OF_A_SPARE[len(steps) :])
 
     def _amiss(self, view: RaftView, spare: str) -> str:
         """What is wrong with a node that has just become a voter; empty: nothing."""
         member, report = _at(view, spare), view.reports.get(spare)
         if report is None:
-            return self._raft.why_unreachable(spare) or f"{spare} does not answer"
+            return self._raft.why_unreachable(spare) or f"{spare} did not respond"
         if member and member.raft_id != report.raft_id:
             return (
-                f"the leader lists it as {member.raft_id!r}, and the node itself says that it is "
-                f"{report.raft_id!r}; both must be the same"
+                f"the leader lists the node's ID as {member.raft_id!r}, but the node reports "
+                f"{report.raft_id!r}; the IDs must match"
             )
         if report.complaint:
             return f"{spare} {report.complaint}"
         leader = _leader(view)
         if report.leader != leader:
-            return f"{spare} follows {report.leader!r}, and the leader is {leader!r}"
+            return f"{spare} reports {report.leader!r} as the leader, but the leader is {leader!r}"
         last = max(one.last_index for one in view.reports.values())
         behind = last - report.applied_index
         if behind > self._policy.trailing_entries:
-            return f"{spare} got its vote {behind} entries behind the leader"
+            return f"{spare} became a voter while {behind} entries behind the leader"
         return ""
 
     def _remove(self, checks: Checklist, spare: str) -> None:
@@ -269,8 +283,8 @@ class RaftCheck:
         why = self._taken_out(spare)
         self._clock.sleep(_LATE_SECONDS)
         why = why or self._taken_out(spare)
-        fix = f"remove {spare} by hand; {_PAGE}"
-        checks.require(not why, _REMOVE, why or f"{spare} is no member any more", fix)
+        fix = f"remove {spare} from the cluster manually; {_PAGE}"
+        checks.require(not why, _REMOVE, why or f"{spare} is no longer a member", fix)
 
     def _taken_out(self, spare: str) -> str:
         """Remove the node, if it is a member. A leader is not removed: another one leads first."""
@@ -281,7 +295,9 @@ class RaftCheck:
             voters = [one.raft_id for one in view.members if one.role is RaftRole.VOTER]
             if member and _leader(view) == member.raft_id:
                 if not self._raft.dialect.leadership_transfer:
-                    raise ChangeRefused(f"{spare} has been elected; end its process first")
+                    raise ChangeRefused(
+                        f"{spare} was elected leader; stop its process before removing it"
+                    )
                 other = next(one for one in voters if one != member.raft_id)
                 self._raft.transfer(other, [spare, *self._addresses])
             self._raft.remove(self._id_of(spare), self._via())
@@ -317,7 +333,7 @@ class RaftCheck:
         said = _NOT_SHOWN
         while True:
             if self._stopped() and not always:
-                return "it was interrupted"
+                return "the check was interrupted"
             try:
                 step()
                 said = _NOT_SHOWN
@@ -333,23 +349,26 @@ class RaftCheck:
             except Transient as error:
                 said = str(error)
             if self._clock.now() >= ends:
-                return f"{said} (for {self._policy.settle_deadline_seconds:.0f} s)"
+                return f"{said} (retried for {self._policy.settle_deadline_seconds:.0f} s)"
             self._clock.sleep(PAUSE)
 
 
 def _odd_members(view: RaftView, addresses: Sequence[str]) -> tuple[str, str] | None:
     """What is wrong between the members and the nodes that were named, and what to do."""
     if unnamed := [one.address for one in view.members if one.address not in addresses]:
-        return f"not named, but members: {listed(unnamed)}", "name every node of the cluster"
+        return (
+            f"the cluster has members that you didn't pass: {listed(unnamed)}",
+            "pass the URL of every node in the cluster",
+        )
     at = [one.address for one in view.members]
     if shared := {one for one in at if at.count(one) > 1}:
-        fix = "name every node with its port; remove a member that no node is any more"
-        return f"several members are at {listed(shared)}", fix
+        fix = "include the port in every node's URL, and remove any stale members from the cluster"
+        return f"several members share the address {listed(shared)}", fix
     ids = {one.raft_id for one in view.members}
     for address, report in view.reports.items():
         if ids and report.leader not in (None, *ids):
-            seen = f"{address} names the leader {report.leader!r}, which is no member's id"
-            return seen, "tell the leader's id, the same as in `members`"
+            seen = f"{address} reports {report.leader!r} as the leader, but no member has that ID"
+            return seen, "make the server report the leader's ID exactly as it appears in `members`"
     return None
 
 

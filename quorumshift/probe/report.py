@@ -21,8 +21,11 @@ def questions_as_text(questions: Iterable[Question]) -> str:
 
 def finding_as_text(found: Finding) -> str:
     """Render a probe's result, its meaning, and the evidence."""
-    answer = found.answer or "no answer"
-    means = found.means or "The account did something that no answer describes. What was seen:"
+    answer = found.answer or "inconclusive"
+    means = (
+        found.means
+        or "The deployment behaved in a way that this probe doesn't recognize. Timeline:"
+    )
     seen = [
         line for one in found.evidence for line in folded(f"  {one.seconds:>6.0f} s  ", one.text)
     ]
@@ -31,7 +34,9 @@ def finding_as_text(found: Finding) -> str:
 
 def left_as_text(left: Sequence[Left]) -> str:
     """List the resources that the operator must delete, each with a one-line command to copy."""
-    lines = ["Some of it could not be removed. Remove it in the same region, in this order:"]
+    lines = [
+        "Some resources could not be deleted. Run these commands in order, in the same region:"
+    ]
     for one in left:
         lines += [*folded("", f"{one.what}: {one.why}"), f"  {one.command}"]
     return "\n".join(lines)

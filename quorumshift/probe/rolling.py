@@ -51,7 +51,7 @@ class RollingProbes(AccountProbes):
         tasks = sorted(self._sandbox.tasks())
         self._protect(*tasks)
         deployment = self._sandbox.drain_instance()
-        self._note(f"protected {TASKS} tasks, and drained their instance")
+        self._note(f"protected {TASKS} tasks and started draining their instance")
 
         def one_is_gone(_: Seen) -> bool:
             return any(map(self._is_gone, tasks))
@@ -66,7 +66,10 @@ class RollingProbes(AccountProbes):
         # ECS may refuse only once it has tried to stop them.
         held = self._watch(deployment, lambda seen: seen.old < TASKS, HELD_SECONDS).old
         refusals = {self._sandbox.set_protection(task, on=True) for task in old}
-        self._note(f"protected them again: {', '.join(sorted(filter(None, refusals))) or 'agreed'}")
+        self._note(
+            "renewing the tasks' protection: "
+            f"{', '.join(sorted(filter(None, refusals))) or 'succeeded'}"
+        )
         self._release(*old)
         self._end(deployment)
         return "" if held < TASKS else str(not any(refusals)).lower()
@@ -78,7 +81,7 @@ class RollingProbes(AccountProbes):
         held = self._watch(deployment, lambda seen: not seen.old, HELD_SECONDS).old
         self._release(old)
         late = self._watch(deployment, lambda seen: not seen.old, PROMPT_SECONDS).old
-        self._note(f"the released task {'still runs' if late else 'was stopped'}")
+        self._note(f"the unprotected task {'is still running' if late else 'was stopped'}")
         if self._end(deployment).status != SUCCESSFUL or not held:
             return ""
         return "late" if late else "at-once"
@@ -89,7 +92,9 @@ class RollingProbes(AccountProbes):
         self._sandbox.stop_task(stopping)
         refusal = self._sandbox.set_protection(new, on=True)
         in_time = not self._sandbox.having("STOPPED", {stopping})
-        self._note(f"stopped a protected task, and protected a new one: {refusal or 'agreed'}")
+        self._note(
+            f"protecting a new task while a protected one is stopping: {refusal or 'succeeded'}"
+        )
         self._sandbox.drain_for(5)
         self._release(other, new)
         self._end(deployment)
@@ -98,7 +103,7 @@ class RollingProbes(AccountProbes):
     def _hooks(self) -> str:
         deployment = self._sandbox.deploy_with_hook(_STAGES)
         if not deployment:
-            self._note("ECS refuses a hook in a rolling deployment")
+            self._note("ECS rejected the lifecycle hook for a rolling deployment")
             return "none"
         ended = self._end(deployment)
         self._watch(deployment, lambda _: all(map(self._sandbox.asked, _STAGES)), LOG_SECONDS)
@@ -112,7 +117,7 @@ class RollingProbes(AccountProbes):
         self._protect(of_first)
         before = self._sandbox.tasks()
         second = self._sandbox.deploy()
-        self._note("protected a task of that deployment, and started a second one")
+        self._note("protected a task from the first deployment and started a second deployment")
         self._release(old)
         self._follow(second, lambda _: len(self._running(before)) >= TASKS)
         self._follow(second, lambda seen: seen.old <= 1)
@@ -124,7 +129,7 @@ class RollingProbes(AccountProbes):
     def _keeps_tasks(self) -> str:
         old, deployment, _ = self._held(TASKS)
         stopped = self._sandbox.stop(deployment)
-        self._note(f"ECS {'agrees' if stopped else 'refuses'} to roll the deployment back")
+        self._note(f"ECS {'accepted' if stopped else 'rejected'} the rollback request")
         self._watch(deployment, lambda seen: seen.over, HELD_SECONDS)
         self._release(*old)
         ended = self._follow(deployment, lambda seen: seen.over)
@@ -142,10 +147,10 @@ class RollingProbes(AccountProbes):
         old = sorted(before)[:count]
         self._protect(*old)
         deployment = self._sandbox.deploy()
-        self._note(f"protected {count} of {TASKS} tasks, and deployed")
+        self._note(f"protected {count} of {TASKS} tasks and started a deployment")
         self._follow(deployment, lambda seen: seen.over or len(self._running(before)) >= TASKS)
         if not (new := self._running(before)):
-            raise ObservationFailed("the deployment ended before the question")
+            raise ObservationFailed("the deployment finished before the probe could run")
         return old, deployment, new[0]
 
     def _running(self, but: Set[str]) -> list[str]:
@@ -157,12 +162,12 @@ class RollingProbes(AccountProbes):
     def _protect(self, *tasks: str) -> None:
         for task in tasks:
             if refusal := self._sandbox.set_protection(task, on=True):
-                raise ObservationFailed(f"ECS does not protect the task: {refusal}")
+                raise ObservationFailed(f"ECS refused to protect the task: {refusal}")
 
     def _release(self, *tasks: str) -> None:
         for task in tasks:
             self._sandbox.set_protection(task, on=False)
-        self._note(f"released {len(tasks)} of the tasks")
+        self._note(f"removed protection from {len(tasks)} of the tasks")
 
     def _end(self, deployment: str) -> Seen:
         """Wait until the deployment has ended, and no old task is left."""

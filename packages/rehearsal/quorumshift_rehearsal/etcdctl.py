@@ -48,7 +48,9 @@ class Etcdctl:
         """Begin. Raises ``RuntimeError`` if etcdctl is not served."""
         lease = (self._run("lease", "grant", str(_LEASE_SECONDS)) or "").split()[1:2]
         if not lease or self._run("put", _LEASED, "held", f"--lease={lease[0]}") is None:
-            raise RuntimeError(f"etcdctl is not served at {self.endpoint}; {self._log} says why")
+            raise RuntimeError(
+                f"etcdctl got no successful response from {self.endpoint}; see {self._log}"
+            )
         # From the first revision, so that it does not matter when the watch begins.
         self._keep(self._events, "watch", "--rev=1", "--prefix", _PREFIX)
         self._keep(self._world.directory / "etcdctl-lease.log", "lease", "keep-alive", lease[0])
@@ -63,7 +65,7 @@ class Etcdctl:
             return None
         keys = set(stored.split())
         with contextlib.suppress(NotSeen):
-            wait_for(self._world, lambda: not self._unseen(), "the watch", _CATCH_UP_SECONDS)
+            wait_for(self._world, lambda: not self._unseen(), "etcdctl's watch", _CATCH_UP_SECONDS)
         return GrpcClient(
             acknowledged=len(self._acknowledged),
             failed=self._failed,

@@ -19,9 +19,9 @@ def without_functions(
     """What is done in this context happens when they have just gone down. It ends when they are
     back."""
     minutes = lock_minutes * DOWN
-    say(f"no function runs for {minutes:.0f} of AWS's minutes")
+    say(f"all Lambda functions are down for {minutes:.0f} simulated minutes")
     lambdas.take_down()
     yield
     world.sleep(minutes * 60)
-    say("the functions are back")
+    say("the Lambda functions are running again")
     lambdas.bring_back()

@@ -15,8 +15,8 @@ _FIRST_FREE_PORT = 1024
 _MOVED_BY = 8000
 
 SAYS = (
-    "[adopt] is left out: a rehearsal makes network, load balancer, cluster, service and secrets "
-    "itself, under your names and ports and by your policy"
+    "ignoring [adopt]: the rehearsal creates its own network, load balancer, cluster, service "
+    "and secrets, using your names, ports and deployment settings"
 )
 
 

@@ -32,5 +32,7 @@ def delay_for_late_voters(
     if not missed or not all(node.task and listens(node.address, [port]) for node in missed):
         return 0
     late = ", ".join(node.address for node in missed)
-    world.events.say("stage", f"no answer in time from {late}; next poll in {seconds} s, as on AWS")
+    world.events.say(
+        "stage", f"{late} did not respond in time; polling again in {seconds} s, as on AWS"
+    )
     return seconds

@@ -44,15 +44,15 @@ def changes(before: ObserverSnapshot | None, now: ObserverSnapshot) -> list[str]
         count = sum(standing is RaftRole.VOTER for standing in new.values())
         texts[-1] += f" ({count} voters)"
     if before and before.has_quorum and not now.has_quorum:
-        texts.append(f"the quorum is lost: {_voters_answering(now)}")
+        texts.append(f"quorum lost: {_voters_answering(now)}")
     elif before and now.has_quorum and not before.has_quorum and now.quorum_lost_seconds:
-        texts.append(f"there is a quorum again: {_voters_answering(now)}")
+        texts.append(f"quorum restored: {_voters_answering(now)}")
     if now.leader and (before is None or now.leader != before.leader):
-        texts.append(f"{now.leader} leads in term {now.term}")
+        texts.append(f"{now.leader} is the leader (term {now.term})")
     return texts
 
 
 def _voters_answering(now: ObserverSnapshot) -> str:
     voters = [member for member in now.members if member.standing is RaftRole.VOTER]
     stand = sum(member.answering for member in voters)
-    return f"{stand} of {len(voters)} voters answer, {quorum(len(voters))} must"
+    return f"{stand} of {len(voters)} voters responding ({quorum(len(voters))} required)"

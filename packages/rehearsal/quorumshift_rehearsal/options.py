@@ -221,9 +221,9 @@ class Options:
         asked = {check.name for check in self._checks(plain)}
         missing = [check.name for check in plain.checks if check.name not in asked]
         return (
-            f"left out of [[checks]]: {', '.join(missing)}. For a function, give --function "
-            f"NAME=FILE; of paths, the sample has {_DATA} and service.trial_path; of metrics, "
-            f"there is {BALANCER} without percentiles"
+            f"skipping [[checks]] that can't run locally: {', '.join(missing)}. Function checks "
+            f"need --function NAME=FILE. Path checks can use only {_DATA} and service.trial_path, "
+            f"and metric checks only {BALANCER} without percentiles"
             if missing
             else ""
         )
@@ -273,26 +273,32 @@ class Options:
         wrong, server = "", self.program.server
         str(self.program)  # raises if the server is not installed
         if self.contract.name != EXTENDED and not sample.contracts:
-            wrong = f"--contract {self.contract.name}: the sample {sample.name} has one only"
+            wrong = f"the {sample.name} sample doesn't support --contract {self.contract.name}"
         elif self.players and not sample.players:
-            wrong = f"--players {self.players}: the sample {sample.name} has none"
+            wrong = f"the {sample.name} sample doesn't support --players {self.players}"
         elif self.way.self_joining and not (sample.etcd or (server and server.joins_itself)):
-            wrong = f"the baseline: the nodes of the sample {sample.name} never join by themselves"
+            wrong = (
+                f"the {sample.name} sample doesn't support --baseline, because its nodes can't "
+                "join the cluster on their own"
+            )
         elif not sample.etcd and self.fault and self.fault.action in _NEED_ETCD:
             wrong = (
-                f"--fault {self.fault.name} needs an etcd, and the sample {sample.name} has none"
+                f"--fault {self.fault.name} requires etcd, which the {sample.name} sample doesn't "
+                "run"
             )
         elif self.fault and self.nodes < self.fault.nodes:
             least = self.fault.nodes
-            raise CannotStart(f"--fault {self.fault.name}: use --nodes {least} or more")
+            raise CannotStart(f"--fault {self.fault.name} requires --nodes {least} or more")
         elif self.fault and self.fault.engine not in ("", self._engine) and not self.rolls:
-            raise CannotStart(f"--fault {self.fault.name}: use --engine {self.fault.engine}")
+            raise CannotStart(f"--fault {self.fault.name} requires --engine {self.fault.engine}")
         elif (played := self.way.scenario) and played.sample not in ("", sample.name):
-            raise CannotStart(f"--between {played.name}: use --service {played.sample}")
+            raise CannotStart(f"--between {played.name} requires --service {played.sample}")
         elif self.build and not load(self.configuration).build.repository:
-            raise CannotStart(f"--build: {self.configuration} has no [build] repository; add one")
+            raise CannotStart(
+                f"--build requires a [build] repository; add one to {self.configuration}"
+            )
         if wrong:
-            raise CannotStart(f"{wrong}; leave it out, or rehearse --service snaketron")
+            raise CannotStart(f"{wrong}; remove the option, or use --service snaketron")
         for name, code in self.functions:
             try:
                 read_text(code, comment="#")
@@ -304,18 +310,21 @@ class Options:
     def _check_rolling(self, sample: Sample) -> None:
         if not self.rolls:
             if self.shape or self.way is OUTSIDE:
-                raise CannotStart(f"--shape and --deployed-by outside need --engine {ROLLING}")
+                raise CannotStart(f"--shape and --deployed-by outside require --engine {ROLLING}")
             if self.ec2 or not self.way.guarded:
                 raise CannotStart(
-                    f"--ec2, --between draining and its --baseline need --engine {ROLLING}"
+                    "--ec2, --between draining and --between with --baseline require --engine "
+                    f"{ROLLING}"
                 )
             return
         if sample.database or (self.per_node and not sample.stock and sample is not ETCD):
             which = f"--shape {SERVICE_PER_NODE}" if self.per_node else f"--engine {ROLLING}"
-            raise CannotStart(f"{which} has no sample {sample.name}; use --service {ETCD.name}")
+            raise CannotStart(
+                f"the {sample.name} sample doesn't support {which}; use --service {ETCD.name}"
+            )
         server = self.program.server if self.teams_own and not self.per_node else None
         if server and not server.pool("", self.nodes):
-            raise CannotStart(f"{sample.name} runs only with --shape {SERVICE_PER_NODE}")
+            raise CannotStart(f"{sample.name} requires --shape {SERVICE_PER_NODE}")
         if self.per_node and sample.stock and not can_mount():
             raise CannotStart(
                 f"{sample.name} with --shape {SERVICE_PER_NODE} needs user namespaces, which this "
@@ -324,19 +333,21 @@ class Options:
             )
         if self.teams_own and self.command:
             raise CannotStart(
-                f"--shape {SERVICE_PER_NODE} runs a stock server; leave --command out"
+                f"--command can't be combined with --shape {SERVICE_PER_NODE}, which runs an "
+                "unmodified server"
             )
         if self.strategy or (self.way.scenario and not self.way.scenario.is_maintenance):
             raise CannotStart(
-                f"--engine {ROLLING} takes no --strategy, and of --between only "
-                + " and ".join(name for name, one in SCENARIOS.items() if one.is_maintenance)
+                f"--engine {ROLLING} doesn't support --strategy, and its only --between scenarios "
+                "are " + " and ".join(name for name, one in SCENARIOS.items() if one.is_maintenance)
             )
         if self.ec2 not in (None, AWSVPC) and not self.per_node:
             raise CannotStart(
-                f"--ec2 {self.ec2} needs --shape {SERVICE_PER_NODE}: the launcher needs awsvpc"
+                f"--ec2 {self.ec2} requires --shape {SERVICE_PER_NODE}, because the launcher "
+                "supports only awsvpc networking"
             )
         if self.ec2 and self.way.scenario and self.way.scenario.trigger is Trigger.RETIRE_ALL:
-            raise CannotStart("AWS retires only tasks on Fargate; leave --ec2 out")
+            raise CannotStart("task retirement applies only to Fargate; remove --ec2")
         if self.fault:
             check_fault(self.fault, per_node=self.per_node, declared=self.teams_own)
 
@@ -345,11 +356,14 @@ class Options:
         if not program.command:
             return
         if self.players or self.contract.name != EXTENDED:
-            raise CannotStart("--players and --contract are the samples'; leave them out")
+            raise CannotStart(
+                "--players and --contract apply only to the sample services; remove them to run "
+                "your own command"
+            )
         if (self.fault or self.way.scenario) and not program.observed:
             raise CannotStart(
-                "--fault and --between must know who leads, and the observer asks only etcd, and "
-                "GET /raft/status; leave them out"
+                "--fault and --between need to find the leader, which the rehearsal can do only "
+                "for etcd and servers with GET /raft/status; remove these options"
             )
 
     def _check_without_version_2(self) -> None:
@@ -364,8 +378,8 @@ class Options:
             wrong = "--build"
         if wrong:
             raise CannotStart(
-                f"{wrong} needs a version 2, and the schedule deploys what serves; "
-                "leave one of the two out"
+                f"{wrong} can't be combined with --start schedule, which redeploys the current "
+                "revision instead of a new version"
             )
 
 

@@ -36,13 +36,13 @@ def play(tell: Callable[[str], None], put: Callable[[str], None]) -> None:
     ``CannotStart``."""
     folder, lock = new_folder()
     with lock, Stage(folder, SPEED) as stage:
-        tell(f"starting etcd as the services {', '.join(NODES)} of the ECS cluster {CLUSTER}")
+        tell(f"starting etcd in the ECS cluster {CLUSTER} (services {', '.join(NODES)})")
         start_cluster(stage)
-        tell("The nodes run the tag v1. The tag v2 is a good version, and the tag bad crashes.")
-        tell("Paste this into every terminal that you use. Without it, commands go to real AWS:")
+        tell("The nodes run image tag v1. You can deploy v2 (healthy) or bad (crashes).")
+        tell("Run this in every terminal that you use, or your commands will go to real AWS:")
         put(shlex.join(["export", *(f"{name}={value}" for name, value in stage.variables.items())]))
-        tell("Enter deploys all three services at once, as your own tool might.")
-        tell(f"Ctrl-C ends it. Until then its tasks and messages show here; logs: {folder}")
+        tell("Press Enter to redeploy all three services at once, or Ctrl-C to quit.")
+        tell(f"Task events and notifications appear below. Logs: {folder}")
         stage.listen(lambda event: tell(_text(event)) if event.kind in _SHOWN else None)
         with contextlib.suppress(KeyboardInterrupt, Interrupted):
             while not stage.world.stopping.wait(0.1):  # a signal does not end a longer wait

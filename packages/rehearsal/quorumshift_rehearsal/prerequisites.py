@@ -121,8 +121,8 @@ def provide_database(world: World, configuration: Configuration, database: Datab
 
 _LINES = 8
 _SHARED = (
-    "All tasks share this machine, so a program must listen on its task's own address, which the "
-    "task metadata endpoint gives, and not on all addresses."
+    "All tasks share this machine, so your program must listen on its task's address instead of "
+    "on all addresses. Get the address from the task metadata endpoint."
 )
 
 
@@ -136,6 +136,6 @@ def check_first_tasks(world: World, ecs: EcsEngine) -> None:
         exited = f"its program exited with code {task.exit_code}"
         why = exited if task.stop_code == CONTAINER_EXITED else task.stopped_reason
         hint = [_SHARED] if "address already in use" in " ".join(last).lower() else []
-        printed = ["It printed last:", " | ".join(last)] if last else []
-        first = f"the task at {task.address} stopped before the service was up: {why}."
+        printed = ["Last output:", " | ".join(last)] if last else []
+        first = f"the task at {task.address} stopped while the service was starting: {why}."
         raise CannotStart(" ".join([first, *hint, *printed]))

@@ -27,10 +27,10 @@ def recover(
         found = function.plan()
         return found.plan.decision is expected
 
-    wait_for(world, ready, "a way back", RECOVERY_SECONDS, lambda: found.plan.reason)
+    wait_for(world, ready, "a recovery plan", RECOVERY_SECONDS, lambda: found.plan.reason)
     if found.plan.can_be_saved:
-        say(f"{found.plan.address} has its data saved: {function.save(found.plan.address)}")
-    say(f"a person recovers the cluster from {found.plan.address}")
+        say(f"backed up the data on {found.plan.address}: {function.save(found.plan.address)}")
+    say(f"an operator recovers the cluster from {found.plan.address}")
     found = function.recover(found.plan.way)
     if not found.done:
-        raise NotSeen(f"the cluster was not recovered: {found.plan.reason}")
+        raise NotSeen(f"could not recover the cluster: {found.plan.reason}")

@@ -93,7 +93,8 @@ class Reporter(Generic[S, R]):
             self._check(what)
             if self._snapshot is None or not holds(self._snapshot):
                 raise self._failure(
-                    f"waited {seconds:.0f} s for {what}; the last report was {self._snapshot}"
+                    f"timed out after {seconds:.0f} s waiting for {what}; the last report was "
+                    f"{self._snapshot}"
                 )
             return self._snapshot
 
@@ -118,7 +119,9 @@ class Reporter(Generic[S, R]):
     def _check(self, what: str) -> None:
         if self._ended and self._result is None:
             code = None if self._process is None else self._process.wait()
-            raise self._failure(f"ended with exit code {code} instead of {what}")
+            raise self._failure(
+                f"exited with code {code} while the rehearsal was waiting for {what}"
+            )
 
     def _failure(self, what: str) -> ReporterFailed:
         lines = self._log.read_text(errors="replace").splitlines()[-_TAIL_LINES:]

@@ -195,7 +195,7 @@ class Bake:
     def __str__(self) -> str:
         if self.seconds == self.configured_seconds:
             return f"{self.seconds} s"
-        return f"{self.seconds} s, shortened from {self.configured_seconds:,} s like AWS's waits"
+        return f"{self.seconds} s (shortened from {self.configured_seconds:,} s for the rehearsal)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -262,13 +262,13 @@ def losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
         "acknowledged writes lost": result.writes.lost,
         "stale reads": hot.stale_reads,
         "lost updates": hot.lost_updates,
-        "players' commands lost": players.commands_lost if players else 0,
-        "etcdctl's writes lost": grpc.lost if grpc else 0,
+        "player commands lost": players.commands_lost if players else 0,
+        "etcdctl writes lost": grpc.lost if grpc else 0,
     }
     if not in_outage or result.quorum.lost_at_end:
         counts |= {
-            "events that etcdctl's watch missed": grpc.events_lost if grpc else 0,
-            "leases of etcdctl that expired": int(not grpc.lease_kept) if grpc else 0,
+            "etcdctl watch events missed": grpc.events_lost if grpc else 0,
+            "etcdctl leases expired": int(not grpc.lease_kept) if grpc else 0,
             "seconds without a quorum": result.quorum.lost_seconds,
         }
     found = [f"{what}: {count:,}" for what, count in counts.items() if count]

@@ -200,10 +200,10 @@ class Rehearsal:
             say("stage", options.left_out)
         if self._bake:
             say("stage", f"the first new node bakes for {self._bake}")
-        say("stage", "synthesizing the templates (kept for the next time)")
+        say("stage", "synthesizing CloudFormation templates (cached for later runs)")
         folder = None if options.teams_own else self._assembly({})  # else it needs the team's ids
         database = self._begin_database() if self.sample.database else None
-        say("stage", f"starting the embedded AWS on {world.endpoint}")
+        say("stage", f"starting the simulated AWS account at {world.endpoint}")
         balancer = BalancerEngine(world)
         test_port = self.configuration.load_balancer.test_listener_port
         balancer.delays.seconds[test_port] = LISTENER_SECONDS
@@ -225,12 +225,15 @@ class Rehearsal:
         if database:
             provide_database(world, self.configuration, database)
         if folder:
-            say("stage", f"provisioning {self.configuration.names.service} from its templates")
+            say(
+                "stage",
+                f"creating the CloudFormation stacks for {self.configuration.names.service}",
+            )
             self._provision(folder)
             self._set_up_server()
         else:
             self._adopt_node_services()
-        say("stage", f"waiting for {options.nodes} tasks and their Raft cluster")
+        say("stage", f"waiting for {options.nodes} tasks to form a Raft cluster")
         instances = self._instances
         asked = self.configuration.raft.port
         port = CLIENT_PORT if self.sample.etcd and self.program.protocol == KV else asked
@@ -238,9 +241,9 @@ class Rehearsal:
         self.observer = Observer(world, instances, port, etcd=self.sample.etcd, stock=stock)
         self.observer.start()
         report_membership(world, self.observer)
-        self._wait_until(self._is_up, "the service to come up")
+        self._wait_until(self._is_up, "the service to start")
         if options.rolls and (options.way.guarded or not options.teams_own):
-            self._wait_until(self.is_guarded, "a lock for each voter")
+            self._wait_until(self.is_guarded, "every voter to be locked")
         if options.way.self_joining or not (options.way.guarded or options.teams_own):
             self.remove_guard()  # it has bootstrapped the cluster
         self._calls_before = aws.calls.count()
@@ -254,7 +257,7 @@ class Rehearsal:
         self.start_users()
         self._pause(WARM_UP_SECONDS)
         if options.fault is None or options.fault.action is not Action.CUT_FOLLOWER_BEFORE:
-            self._wait_until(self._quiet, "the alarms to be quiet under load")
+            self._wait_until(self._quiet, "the alarms to clear under load")
 
     @property
     def _bake(self) -> Bake | None:
@@ -296,17 +299,17 @@ class Rehearsal:
         """Create the team's services, and when they run, the guard's stack."""
         world = self.world
         folder = self._assembly({}) if self.options.way.guarded else None
-        world.events.say("stage", f"the team creates {', '.join(services.names)}")
+        world.events.say("stage", f"creating the ECS services {', '.join(services.names)}")
         services.create(image, self.ecs)
 
         def runs() -> bool:
             check_first_tasks(world, self.ecs)
             return not self._founding()
 
-        self._wait_until(runs, "the team's services")
+        self._wait_until(runs, "the ECS services to start")
         self._set_up_server()
         if folder:
-            world.events.say("stage", "the guard's stack adopts them in place")
+            world.events.say("stage", "installing the guard on the running services")
             self.outputs = provision(world, folder)
 
     def _set_up_server(self) -> None:
@@ -322,7 +325,7 @@ class Rehearsal:
                 )
             return False
 
-        self._wait_until(is_set_up, "the first set-up of the server")
+        self._wait_until(is_set_up, "the server's initial setup")
 
     def is_guarded(self) -> bool:
         """Whether each voter is locked, and no votes are moving."""
@@ -339,7 +342,7 @@ class Rehearsal:
         names = self.configuration.names
         self.aws.schedules.hold(names.reconciler)
         self.world.drops_events.set()
-        self._wait_until(self.aws.lambdas.is_idle, "the functions to end")
+        self._wait_until(self.aws.lambdas.is_idle, "the Lambda functions to finish")
         for task in self.ecs.tasks():
             if task.protected and task.wanted:
                 self.world.client("ecs").update_task_protection(
@@ -371,8 +374,8 @@ class Rehearsal:
         shown = url
         if options.rolls:
             url, shown = f"http://{self._hosts[0]}:{service.port}", ", ".join(self._hosts)
-        mix = f"GET {service.trial}" if protocol == GET else f"{options.writes} % of them writes"
-        say("stage", f"load: {options.rate} requests/s to {shown}, {mix}")
+        mix = f"GET {service.trial}" if protocol == GET else f"{options.writes}% writes"
+        say("stage", f"sending {options.rate} requests/s to {shown} ({mix})")
         first = next(iter(read_instances(instances).values()))
         how = {"protocol": protocol, "path": service.trial, "instances": instances, "first": first}
         how["overwrites"] = "no" if protocol == GET or self.program.server else "yes"
@@ -382,13 +385,13 @@ class Rehearsal:
         self.load.start()
         if self.program.protocol == ETCD_JSON and not options.way.scenario:
             name = ", ".join(self._hosts)
-            say("stage", f"etcdctl writes over gRPC to {name}, holds a watch and keeps a lease")
+            say("stage", f"starting etcdctl against {name} (gRPC writes, a watch and a lease)")
             self.etcdctl = Etcdctl(world, self._addresses, service.port)
             self._exits.callback(self.etcdctl.close)
             self.etcdctl.start()
         count, pace = options.crowd(self.sample)
         if count and self.configuration.service.websocket_path:
-            say("stage", f"{count} players, each with a WebSocket that stays open")
+            say("stage", f"connecting {count} players over WebSockets")
             self.players = Players(world, url, count, pace)
             self.players.start()
         return self.load
@@ -471,7 +474,9 @@ class Rehearsal:
         with self.injector.during(self.options.fault):
             if rolls:  # its first moment may come before ``start`` returns
                 deploying.start()
-            self._wait_until(lambda: deploying.ended() or self.injector.failed, "the end", math.inf)
+            self._wait_until(
+                lambda: deploying.ended() or self.injector.failed, "the run to finish", math.inf
+            )
         self.aws.schedules.hold(self.configuration.names.canary)
         self._pause(way.seconds_after)
         return self._finish(deploying, processors.busy_percent())
@@ -484,9 +489,9 @@ class Rehearsal:
         if program.protocol != GET:
             self.world.events.say(
                 "stage",
-                "reading every acknowledged write back"
+                "verifying all acknowledged writes"
                 if stands
-                else "what was acknowledged cannot be read back: no quorum answers",
+                else "can't verify the acknowledged writes, because the cluster has no quorum",
             )
         grpc = self.etcdctl.finish(quorum=stands) if self.etcdctl else None
         players = self.players.finish(quorum=stands) if self.players else None
@@ -546,8 +551,8 @@ class Rehearsal:
         while not holds():
             if limit.is_over():
                 raise Broken(
-                    f"waited {seconds:.0f} s for {what}; the logs in {self.world.directory} "
-                    "tell why it did not happen"
+                    f"timed out after {seconds:.0f} s waiting for {what}; see the logs in "
+                    f"{self.world.directory}"
                 )
             self._pause(0.1)
 
@@ -570,7 +575,7 @@ class Rehearsal:
             f"  etcdctl --endpoints {self.etcdctl.endpoint} member list\n" if self.etcdctl else ""
         )
         return (
-            "the rehearsal stays up until Ctrl-C; to look at it:\n"
+            "the rehearsal keeps running until you press Ctrl-C. To inspect it:\n"
             f"  export AWS_ENDPOINT_URL={self.world.endpoint} AWS_REGION=us-east-1 "
             "AWS_DEFAULT_REGION=us-east-1 "
             "AWS_ACCESS_KEY_ID=rehearsal AWS_SECRET_ACCESS_KEY=rehearsal\n"

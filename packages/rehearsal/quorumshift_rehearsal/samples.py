@@ -155,7 +155,8 @@ def sample_of(configuration: Configuration) -> Sample:
     raft = configuration.raft
     if not (sample := SAMPLES.get(registry.server_kind(raft.dialect).server(configuration))):
         raise CannotStart(
-            "a rehearsal has no stand-in for this server; `quorumshift raft check` tries its "
-            "declaration, and `quorumshift rehearse --service rabbitmq` shows the guard at work"
+            "this server can't be rehearsed, because there is no sample for it. Run `quorumshift "
+            "raft check` to test your readiness checks, or `quorumshift rehearse --service "
+            "rabbitmq` to see how the guard works"
         )
     return PYSYNCOBJ if LEARNERS in raft.without and not sample.stock else sample

@@ -66,7 +66,7 @@ def assemblies(described: Sequence[Described], say: Callable[[str], None]) -> li
                 locks.enter_context(_alone(folder.with_suffix(".lock"), say))
             missing = {folder: each for folder, each in wanted.items() if not folder.exists()}
             if missing:
-                say("synthesizing the infrastructure (once for these sources)")
+                say("synthesizing the infrastructure (cached until the source changes)")
                 _synthesize(missing, cache)
         _prune(cache, wanted)
 
@@ -157,16 +157,15 @@ def _synthesize(missing: Mapping[Path, Described], cache: Path) -> None:
             communicate(child, DEADLINE_SECONDS)
         except subprocess.TimeoutExpired:
             raise QuorumshiftError(
-                f"the CDK app did not end within {DEADLINE_SECONDS} s; "
-                "run `make synth` to see it alone"
+                f"the CDK app timed out after {DEADLINE_SECONDS} s; run `make synth` to debug it"
             ) from None
         finally:
             spawner.close()
         if status := child.returncode:
             said = log.read_text(errors="replace").strip().splitlines()
             raise QuorumshiftError(
-                f"the CDK app ended with status {status}; run `make synth` to see it alone. "
-                "It said last:\n  " + "\n  ".join(said[-8:])
+                f"the CDK app exited with code {status}; run `make synth` to debug it. Last "
+                "output:\n  " + "\n  ".join(said[-8:])
             )
         for wanted, each in missing.items():
             if wanted.name == content_key(*each):

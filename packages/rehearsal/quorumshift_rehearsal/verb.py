@@ -106,27 +106,33 @@ def run(options: argparse.Namespace) -> int:
     if options.playground:
         return _playground(options)
     if options.between and (without := _without_deployment(options)):
-        what = f"--between deploys nothing and brings its own number of tasks; leave {without} out"
+        what = (
+            f"--between can't be combined with {without}, because a scenario deploys nothing and "
+            "sets its own task count"
+        )
         return say("rehearse", what, ExitCode.USAGE)
     moves = options.engine == arguments.CODEDEPLOY_TO_ECS
     if moves and (options.between or options.baseline or options.start != Start.COMMAND):
-        what = f"--engine {options.engine} deploys twice; leave --between, --baseline, --start out"
+        what = (
+            f"--engine {options.engine} deploys twice, so it can't be combined with --between, "
+            "--baseline or --start"
+        )
         return say("rehearse", what, ExitCode.USAGE)
     if options.deployed_by == OUTSIDE and (
         options.between or options.build or options.start != Start.COMMAND
     ):
-        what = "--deployed-by outside deploys an image; leave --between, --build and --start out"
+        what = "--deployed-by outside can't be combined with --between, --build or --start"
         return say("rehearse", what, ExitCode.USAGE)
     if not options.baseline:
         return explained(lambda: _run_one(options), options.debug)
     if options.build:
-        what = "--baseline deploys an image both times; leave --build out"
+        what = "--baseline deploys an existing image, so it can't be combined with --build"
         return say("rehearse", what, ExitCode.USAGE)
     other_fault = options.fault and options.fault.action is not Action.HANG_MAJORITY
     if other_fault or options.keep or options.web or options.start != Start.COMMAND:
         what = (
-            "--baseline compares two deployments in which nothing goes wrong and keeps neither; "
-            "leave --fault, --start, --keep and --web out"
+            "--baseline compares two fault-free deployments and then exits, so it can't be "
+            "combined with --fault, --start, --keep or --web"
         )
         return say("rehearse", what, ExitCode.USAGE)
     from quorumshift_rehearsal.command.arms import compare
@@ -139,7 +145,11 @@ def _playground(options: argparse.Namespace) -> int:
 
     alone = vars(parser(REHEARSE).parse_args([REHEARSE, "--playground"])) | {"debug": options.debug}
     if vars(options) != alone:
-        return say("rehearse", "--playground takes no other option but --debug", ExitCode.USAGE)
+        return say(
+            "rehearse",
+            "--playground can't be combined with any option except --debug",
+            ExitCode.USAGE,
+        )
 
     def play() -> int:
         from quorumshift_rehearsal import playground

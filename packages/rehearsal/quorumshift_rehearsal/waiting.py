@@ -28,6 +28,6 @@ def wait_for(
     while not holds():
         if limit.is_over():
             why = f": {left()}" if left() else ""
-            raise NotSeen(f"waited {seconds:.0f} s for {what}, which did not happen{why}")
+            raise NotSeen(f"timed out after {seconds:.0f} s waiting for {what}{why}")
         if world.stopping.wait(POLL_SECONDS):
-            raise NotSeen(f"the rehearsal ended while it waited for {what}")
+            raise NotSeen(f"the rehearsal stopped while waiting for {what}")

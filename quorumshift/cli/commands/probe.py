@@ -18,10 +18,10 @@ VERB = "probe"
 ANSWERED = 0
 PREFIX = "quorumshift-probe"
 _COSTS = (
-    "It makes a service of one or two small tasks in the cluster {cluster}, with a load balancer, "
-    "a function and a role of its own, and removes all of it afterwards. That takes up to half "
-    "an hour and should cost less than 0.10 US dollars. Your service is not touched. "
-    "Everything that is made is called {name}."
+    "This probe creates a service with one or two small tasks in the cluster {cluster}, plus a "
+    "load balancer, a Lambda function and an IAM role, all named {name}. It deletes them "
+    "afterwards, and doesn't change your own service. It takes up to 30 minutes and should cost "
+    "less than $0.10."
 )
 
 
@@ -73,7 +73,7 @@ def run(options: argparse.Namespace) -> int:
     if options.question is None:
         return _list(options)
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        what = "there is no terminal to ask you on; add --yes to begin without a question"
+        what = "can't ask for confirmation without a terminal; add --yes to skip it"
         return say(VERB, what, ExitCode.USAGE)
     return explained(VERB, options, lambda service: _run(service, options))
 
@@ -96,8 +96,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     cluster = options.cluster or service.names.cluster
     name = f"{PREFIX}-{secrets.token_hex(3)}"
     tell("\n".join(folded("", _COSTS.format(cluster=cluster, name=name))))
-    if not options.yes and not confirmed("go on? [y/N] "):
-        return say(VERB, "nothing was made, because you said no", ExitCode.REFUSED)
+    if not options.yes and not confirmed("Run the probe? [y/N] "):
+        return say(VERB, "cancelled; nothing was created", ExitCode.REFUSED)
     found, left = _ask(service, options, cluster, name)
     document = {**to_json(found), "left": to_json(left)}
     put(options.output, document, lambda: finding_as_text(found))
@@ -135,7 +135,7 @@ def _ask(
         named = options.subnets.split(",") if options.subnets else None
         first = service.configuration.ecs_services[0]
         subnets = named or sandbox.subnets_of(service.names.cluster, first)
-        tell("making the service, which takes some minutes")
+        tell("creating the temporary service, which takes a few minutes")
         sandbox.build(subnets)
         found = probes(sandbox, clock, tell).ask(options.question)
     finally:

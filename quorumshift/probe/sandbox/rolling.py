@@ -41,8 +41,8 @@ class RollingSandbox(EcsSandbox):
                     self._instance = one["containerInstanceArn"]
         if not self._instance:
             raise InvalidRequest(
-                f"--instance: name an active instance of {cluster['cluster']} that runs no task, "
-                "because the probe drains it"
+                f"--instance must be an active container instance in {cluster['cluster']} with no "
+                "running tasks, because the probe drains it"
             )
         only = {"type": "memberOf", "expression": f"ec2InstanceId == {instance}"}
         self._launch = {"launchType": "EC2", "placementConstraints": [only]}
@@ -56,7 +56,7 @@ class RollingSandbox(EcsSandbox):
             f"--container-instances {self._instance} --status ACTIVE"
         )
         self._removals.made(
-            "the drain of the instance",
+            "the instance's DRAINING status",
             command,
             lambda: change(status="ACTIVE"),
             lambda: change(status="DRAINING"),

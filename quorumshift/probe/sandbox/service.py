@@ -76,8 +76,8 @@ class EcsSandbox:
             if network.get("subnets"):
                 return list(network["subnets"])
         raise InvalidRequest(
-            f"the cluster {cluster} has no service {service} to take the subnets from; name two "
-            "with --subnets"
+            f"can't choose subnets, because the service {service} was not found in the cluster "
+            f"{cluster}; pass two with --subnets"
         )
 
     def build(self, subnets: Sequence[str]) -> None:

@@ -342,7 +342,9 @@ class Builder:
         found = self._ask("ec2").describe_subnets(SubnetIds=list(subnets))["Subnets"]
         by_zone = {one["AvailabilityZone"]: one for one in found}  # one subnet per zone
         if len(by_zone) < 2:
-            raise InvalidRequest("a load balancer needs subnets in two availability zones")
+            raise InvalidRequest(
+                "the probe's load balancer needs subnets in two Availability Zones"
+            )
         used = [str(one["SubnetId"]) for one in by_zone.values()]
         vpc = str(found[0]["VpcId"])
         role = self._role()

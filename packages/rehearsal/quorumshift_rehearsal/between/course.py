@@ -68,11 +68,13 @@ class Course:
 
         def left() -> str:
             moves = running(self._world, self._handover)
-            return ready.lacks(self._triggers.observe()) or ("votes are moved" if moves else "")
+            return ready.lacks(self._triggers.observe()) or (
+                "votes are still being moved" if moves else ""
+            )
 
         seconds = self._world.real(LOCKED_SECONDS)
         try:
-            wait_for(self._world, lambda: not left(), "every vote to be locked", seconds, left)
+            wait_for(self._world, lambda: not left(), "every voter to be locked", seconds, left)
         except NotSeen as error:
             self._world.events.say("stage", str(error))
 
@@ -83,7 +85,7 @@ class Course:
         self._lacks = self._scenario.end.lacks(self._last, locks=self._guarded)
         replaces = self._guarded and self._scenario.is_maintenance
         if replaces and not self._lacks and running(self._world, self._deploy):
-            self._lacks = "the replacement has not ended"
+            self._lacks = "the replacement is still in progress"
         if self._lacks:
             self._reached = None
             return self._limit.is_over()
@@ -95,8 +97,8 @@ class Course:
         wrong = []
         if self._reached is None:
             wrong.append(
-                f"after {self._minutes} of AWS's minutes the end is not the expected one "
-                f"({self._scenario.end}): {self._lacks}"
+                f"the cluster did not reach the expected state ({self._scenario.end}) within "
+                f"{self._minutes} simulated minutes: {self._lacks}"
             )
         started = sum(task.arn not in self._known for task in self._ecs.tasks())
         if self._scenario.is_maintenance and started > self._scenario.tasks:
@@ -167,7 +169,7 @@ def without_deployment(scenario: Scenario) -> Way:
 def without_guard(scenario: Scenario) -> Way:
     """The same while nothing is locked, and nothing of ours acts."""
     begin = functools.partial(Course, scenario, guarded=False)
-    about = f"{scenario.about}; nothing is locked"
+    about = f"{scenario.about}, with no locks"
     return Way("baseline", about, False, 1.0, begin, scenario=scenario, guarded=False)
 
 

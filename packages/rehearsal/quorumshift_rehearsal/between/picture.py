@@ -52,10 +52,10 @@ class End:
     spread: bool = False
 
     def __str__(self) -> str:
-        text = f"{self.tasks} tasks run, vote and are locked"
+        text = f"{self.tasks} running tasks, all of them locked voters"
         if self.voters:
-            text = f"{self.tasks} tasks run, {self.voters} of them vote and are locked"
-        return f"{text}; no zone's loss costs the quorum" if self.spread else text
+            text = f"{self.tasks} running tasks, {self.voters} of them locked voters"
+        return f"{text}, able to survive the loss of any zone" if self.spread else text
 
     def lacks(self, seen: Picture, *, locks: bool = True) -> str:
         """What is not so yet, for the operator; empty: the end is reached. ``locks``: somebody
@@ -64,31 +64,31 @@ class End:
 
     def _lacks(self, seen: Picture, locks: bool) -> Iterator[str]:
         if len(seen.tasks) != self.tasks:
-            yield f"{len(seen.tasks)} tasks run instead of {self.tasks}"
+            yield f"{len(seen.tasks)} tasks are running instead of {self.tasks}"
         addresses = {task.address for task in seen.tasks}
         if left := seen.ending & addresses:
-            yield f"{_listed(left)} was to end and runs"
+            yield f"{_listed(left)} should have stopped but is still running"
         if gone := seen.voters - addresses:
-            yield f"{_listed(gone)} votes without a task"
+            yield f"{_listed(gone)} is a voter but has no task"
         outside = addresses - seen.voters
         if outside and not self.voters:
-            yield f"{_listed(outside)} runs and does not vote"
+            yield f"{_listed(outside)} is running but is not a voter"
         if self.voters and len(seen.voters) != self.voters:
-            yield f"{len(seen.voters)} tasks vote instead of {self.voters}"
+            yield f"{len(seen.voters)} tasks are voters instead of {self.voters}"
         idle = {task.address for task in seen.tasks if task.locked} & outside
         if self.voters and idle:
-            yield f"{_listed(idle)} is locked and does not vote"
+            yield f"{_listed(idle)} is locked but is not a voter"
         if silent := seen.silent & addresses:
-            yield f"{_listed(silent)} does not answer"
+            yield f"{_listed(silent)} is not responding"
         if (
             unlocked := {task.address for task in seen.tasks if locks and not task.locked}
             & seen.voters
         ):
-            yield f"{_listed(unlocked)} votes and is not locked"
+            yield f"{_listed(unlocked)} is a voter but is not locked"
         if seen.leader is None:
-            yield "nobody leads"
+            yield "there is no leader"
         if self.spread and (crowded := _crowded(seen)):
-            yield f"the loss of {crowded} would cost the quorum"
+            yield f"the cluster would lose quorum if {crowded} failed"
 
 
 def _crowded(seen: Picture) -> str:

@@ -26,20 +26,20 @@ takes real time: etcd waits five seconds before it admits a member."""
 class Trigger(StrEnum):
     """What happens to the service."""
 
-    SCALE = "a person changes the desired count"
-    SCALE_UNHEARD = "the same, and EventBridge loses every event"
-    SCALE_UNGUARDED = "the same, and no function runs for longer than half of a lock's time"
-    INTERRUPT_FOLLOWER = "AWS takes the Spot capacity of a follower back"
-    INTERRUPT_LEADER = "AWS takes the Spot capacity of the leader back"
-    INTERRUPT_BOTH = "AWS takes the Spot capacity of the leader and of a follower back"
+    SCALE = "an operator changes the desired count"
+    SCALE_UNHEARD = "an operator changes the desired count while EventBridge drops every event"
+    SCALE_UNGUARDED = "an operator changes the desired count during a long Lambda outage"
+    INTERRUPT_FOLLOWER = "a follower gets a Spot interruption"
+    INTERRUPT_LEADER = "the leader gets a Spot interruption"
+    INTERRUPT_BOTH = "the leader and a follower get Spot interruptions"
     RETIRE = "AWS retires the leader's task"
-    RETIRE_ALL = "AWS announces that it retires every task"
-    DRAIN = "every instance is drained, beside as many new ones"
-    LOSE_ZONE = "the leader's zone is lost"
-    REBALANCE = "a zone was lost, and is back"
-    REPLACE = "a person replaces the leader"
-    LOSE_QUORUM = "the leader's zone is lost and another voter crashes; a person recovers"
-    LOSE_ALL = "every task is lost; a person goes back to the last snapshot"
+    RETIRE_ALL = "AWS schedules every task for retirement"
+    DRAIN = "every EC2 instance is drained and replaced"
+    LOSE_ZONE = "the leader's Availability Zone fails"
+    REBALANCE = "a failed Availability Zone recovers"
+    REPLACE = "an operator replaces the leader"
+    LOSE_QUORUM = "the leader's zone and another voter fail, and an operator runs recover"
+    LOSE_ALL = "every task is lost, and an operator restores the latest snapshot"
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +188,7 @@ def parse_scenario(text: str) -> Scenario:
         return SCENARIOS[text]
     close = difflib.get_close_matches(text, SCENARIOS, 1)
     meant = f"did you mean {close[0]}? " if close else ""
-    raise ValueError(f"there is no scenario {text!r}: {meant}choose one of {', '.join(SCENARIOS)}")
+    raise ValueError(f"unknown scenario {text!r}; {meant}choose one of {', '.join(SCENARIOS)}")
 
 
 def table() -> str:

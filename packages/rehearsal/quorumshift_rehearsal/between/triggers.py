@@ -122,7 +122,7 @@ class Triggers:
             (found,) = ec2.describe_instances(InstanceIds=[one.id])["Reservations"][0]["Instances"]
             groups = (group["GroupId"] for group in found["SecurityGroups"])
             self._ecs.add_instance(cluster, one.place.subnet, *groups)
-        self._say(f"{len(old)} instances are drained")
+        self._say(f"draining {len(old)} EC2 instances")
         self._world.client("ecs").update_container_instances_state(
             cluster=cluster, containerInstances=[one.arn for one in old], status="DRAINING"
         )
@@ -137,7 +137,7 @@ class Triggers:
             EcsServiceSize(client("ecs"), names.cluster, names.service),
             ServiceScaling(scaling, names.cluster, names.service),
         )
-        self._say(f"a person replaces {task.address}")
+        self._say(f"an operator replaces {task.address}")
         replacing.begin(Replacement(task_id(arn), len(self.observe().tasks), self.at))
 
     def _end(self, tasks: list[Task]) -> list[str]:
@@ -162,7 +162,7 @@ class Triggers:
         def left() -> str:
             return settled.lacks(self.observe())
 
-        what = f"the votes to follow the tasks out of {zone}"
+        what = f"the voters in {zone} to be replaced in other zones"
         wait_for(self._world, lambda: not left(), what, seconds, left)
         self.at = time.time()
         self._ecs.restore_zone(zone)
@@ -181,7 +181,7 @@ class Triggers:
         names, now = self._configuration.names, datetime.now(UTC).isoformat()
         execution = json.dumps({"execution": {"name": "rehearsal", "startTime": now}})
         saved = call(self._world.client("lambda"), names, SAVE_SNAPSHOT, execution)
-        self._say(f"a snapshot of {saved['bytes']:,} bytes is saved; now every task is lost")
+        self._say(f"saved a snapshot ({saved['bytes']:,} bytes); now killing every task")
         for task in self._end(list(self.observe().tasks)):
             self._ecs.kill(task)
         recover(self._world, names, RecoveryDecision.RESTORE, self._say)

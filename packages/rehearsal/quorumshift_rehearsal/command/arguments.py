@@ -172,11 +172,11 @@ def nodes(text: str) -> int:
     number = _number(text, int)
     if number not in NODES:
         why = (
-            "an even number tolerates no more failures than one fewer"
+            "an even-sized cluster tolerates no more failures than one with a node fewer"
             if number % 2 == 0 and number > 3
-            else "fewer than 3 tolerate no failure"
+            else "a cluster with fewer than 3 nodes can't tolerate a failure"
             if number < 3
-            else "more than 9 slow every write down"
+            else "a cluster with more than 9 nodes has slow writes"
         )
         raise argparse.ArgumentTypeError(f"{number} nodes: {why}; use 3, 5, 7 or 9")
     return int(number)
@@ -184,17 +184,17 @@ def nodes(text: str) -> int:
 
 def rate(text: str) -> int:
     """Requests a second."""
-    return int(_within(_number(text, int), RATE, "requests a second"))
+    return int(_within(_number(text, int), RATE, "requests per second"))
 
 
 def writes(text: str) -> int:
     """Percent of the requests. A read needs something that was written."""
-    return int(_within(_number(text, int), (1, 100), "% of the requests"))
+    return int(_within(_number(text, int), (1, 100), "percent"))
 
 
 def speed(text: str) -> float:
     """AWS's seconds in a real one."""
-    return float(_within(_number(text, float), SPEED, "times as fast"))
+    return float(_within(_number(text, float), SPEED, "times real time"))
 
 
 def players(text: str) -> int:
@@ -205,7 +205,9 @@ def players(text: str) -> int:
 def contract(text: str) -> Contract:
     """What the nodes speak."""
     if text not in CONTRACTS:
-        raise argparse.ArgumentTypeError(f"no contract {text!r}; there is {', '.join(CONTRACTS)}")
+        raise argparse.ArgumentTypeError(
+            f"unknown contract {text!r}; choose one of {', '.join(CONTRACTS)}"
+        )
     return CONTRACTS[text]
 
 
@@ -216,7 +218,9 @@ def command(text: str) -> tuple[str, ...]:
     except ValueError as error:
         raise argparse.ArgumentTypeError(f"{text!r}: {error}") from None
     if not words or not words[0]:
-        raise argparse.ArgumentTypeError("it is empty; name a program, as in './my-node --verbose'")
+        raise argparse.ArgumentTypeError(
+            "the command is empty; pass a program, such as './my-node --verbose'"
+        )
     return words
 
 
@@ -224,7 +228,7 @@ def function(text: str) -> tuple[str, Path]:
     """A function's name, and the file with its code."""
     name, _, file = text.partition("=")
     if not name or not file:
-        raise argparse.ArgumentTypeError(f"{text!r} is not NAME=FILE")
+        raise argparse.ArgumentTypeError(f"expected NAME=FILE, but got {text!r}")
     return name, Path(file).absolute()
 
 
@@ -239,10 +243,12 @@ def uncertain(text: str) -> tuple[str, str | bool]:
         for each, kind in known.items()
     }
     if name not in allowed:
-        raise argparse.ArgumentTypeError(f"no setting {name!r}; there is {', '.join(allowed)}")
+        raise argparse.ArgumentTypeError(
+            f"unknown setting {name!r}; choose one of {', '.join(allowed)}"
+        )
     if said not in allowed[name]:
         ways = " or ".join(allowed[name])
-        raise argparse.ArgumentTypeError(f"{name} is {ways}, not {said!r}")
+        raise argparse.ArgumentTypeError(f"{name} must be {ways}, not {said!r}")
     return name, said == "true" if known[name] is bool else said
 
 

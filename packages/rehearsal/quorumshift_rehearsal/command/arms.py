@@ -42,7 +42,7 @@ def compare(options: argparse.Namespace) -> int:
     code = 0
     ways = _ways(options)
     for number, way in enumerate(ways.values(), 1):
-        what = f"{number} of {len(ways)}: {way.name}: {way.about}"
+        what = f"run {number} of {len(ways)} ({way.name}): {way.about}"
         print(one_line(what), file=sys.stderr, flush=True)
         code, result = _run(way, options)
         if result is None:

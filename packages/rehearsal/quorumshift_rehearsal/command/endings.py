@@ -44,11 +44,15 @@ def explained(act: Callable[[], int], debug: bool = False) -> int:
     except (InvalidConfiguration, CannotStart) as error:
         return say("rehearse", error, ExitCode.USAGE)
     except (KeyboardInterrupt, Interrupted):
-        return say("rehearse", "interrupted; everything was ended", ExitCode.INTERRUPTED)
+        return say(
+            "rehearse",
+            "interrupted; all of the rehearsal's processes were stopped",
+            ExitCode.INTERRUPTED,
+        )
     except Broken as error:
         if debug:
             raise
-        return say("rehearse", f"the rehearsal itself broke: {error}", ExitCode.BROKEN)
+        return say("rehearse", f"the rehearsal could not finish: {error}", ExitCode.BROKEN)
     except Exception as error:
         if debug:
             raise

@@ -61,8 +61,10 @@ class ReadBack:
                 return await self._page(after)
             except (aiohttp.ClientError, OSError, TimeoutError) as error:
                 if said != (said := f"{type(error).__name__}: {error}"):
-                    where = f"behind {after}" if after else "from the start"
-                    print(f"cannot be read back {where}: {said}", file=sys.stderr, flush=True)
+                    where = f"after {after}" if after else "from the start"
+                    print(
+                        f"could not read back the keys {where}: {said}", file=sys.stderr, flush=True
+                    )
                 await asyncio.sleep(0.1)
 
     async def _page(self, after: str) -> Any:
@@ -108,7 +110,7 @@ def final_count(child: Reporter[S, C], url: str, what: str, log: str, *, quorum:
     result = child.finish(FINISH_SECONDS, str(seconds))
     if quorum and result.unreadable:
         raise ReporterFailed(
-            f"{result.unreadable} of {result.acknowledged} acknowledged {what} cannot be read "
-            f"back from {url} within {seconds:.0f} s; {log} log tells why"
+            f"could not read back {result.unreadable} of {result.acknowledged} acknowledged "
+            f"{what} from {url} within {seconds:.0f} s; see {log} log"
         )
     return result

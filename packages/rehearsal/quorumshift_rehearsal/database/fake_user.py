@@ -43,7 +43,7 @@ def build_library(folder: Path) -> Path:
             return library
         problem = f"{compiler} failed: {result.stderr.strip()}"
     raise CannotStart(
-        "PostgreSQL does not run as root, and this process is not allowed to switch users. The "
-        f"workaround has to be compiled, but {problem}. Run the rehearsal as an ordinary user, "
+        "PostgreSQL can't run as root, and this process isn't allowed to switch users. The "
+        f"workaround needs to be compiled, but {problem}. Run the rehearsal as a non-root user, "
         "install gcc and the C headers, or use --service etcd, which needs no database"
     )

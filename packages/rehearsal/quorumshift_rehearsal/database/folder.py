@@ -118,8 +118,8 @@ def _base(owner: Owner) -> Path:
         if base.is_dir() and _is_open(base.resolve()):
             return base
     raise QuorumshiftError(
-        "root's PostgreSQL runs as another user, who may execute files neither in "
-        f"{usual} nor in {', '.join(_OTHERS)}; start the rehearsal as an ordinary user"
+        f"PostgreSQL has to run as a non-root user, but that user can't execute files in {usual} "
+        f"or {', '.join(_OTHERS)}; run the rehearsal as a non-root user"
     )
 
 

@@ -133,7 +133,7 @@ async def _serve(order: Order) -> None:
             # It ends its own children, and leaves no shared memory behind.
             server.send_signal(signal.SIGQUIT)
         await ended
-    sys.exit(0 if stop.is_set() else f"PostgreSQL ended with status {server.returncode}")
+    sys.exit(0 if stop.is_set() else f"PostgreSQL exited with code {server.returncode}")
 
 
 async def _open(order: Order, ended: asyncio.Future[int]) -> None:
@@ -234,7 +234,7 @@ def _run(command: list[str], said: str) -> None:
         check=False,
     )
     if ended.returncode != 0:
-        sys.exit(f"{command[0]} ended with status {ended.returncode}")
+        sys.exit(f"{command[0]} exited with code {ended.returncode}")
 
 
 if __name__ == "__main__":

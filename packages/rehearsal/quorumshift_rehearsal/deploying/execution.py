@@ -64,8 +64,8 @@ class Execution:
         found = _OUTCOMES.get(ending(described["status"], place))
         if found is None or STATES[place.state].type not in (StateType.SUCCEED, StateType.FAIL):
             raise RuntimeError(
-                f"the execution is {described['status']} at {place.state}: "
-                f"{described.get('error', '')} {described.get('cause', '')}"
+                f"the execution ended with status {described['status']} in the {place.state} "
+                f"state: {described.get('error', '')} {described.get('cause', '')}"
             )
         return found, str(described.get("cause") or "")
 

@@ -36,15 +36,17 @@ class Scheduled(Execution):
         before = self._known()
         self._schedules.approach(self._names.canary, AHEAD_SECONDS)
         seconds = self._world.real(AHEAD_SECONDS) + TIMEOUT_SECONDS
-        what = f"an execution that the schedule {self._names.canary} starts"
+        what = f"the {self._names.canary} schedule to start an execution"
         wait_for(self._world, lambda: bool(self._known() - before), what, seconds)
         (self.arn,) = self._known() - before
 
     def skipped(self) -> None:
         """Return when it has ended in ``Skipped``. Raises :class:`NotSkipped` for another end."""
-        wait_for(self._world, self.ended, "the end of the schedule's execution", TIMEOUT_SECONDS)
+        wait_for(self._world, self.ended, "the scheduled execution to finish", TIMEOUT_SECONDS)
         if (last := self.states()[-1]) != SKIPPED:
-            raise NotSkipped(f"{self.arn} ended in {last} while another deployment was under way")
+            raise NotSkipped(
+                f"{self.arn} ended in the {last} state while another deployment was in progress"
+            )
 
     def _known(self) -> set[str]:
         pages = self._client.get_paginator("list_executions").paginate(

@@ -120,10 +120,12 @@ class Move(Execution):
     def start(self) -> None:
         """Start the last of the three, or stay with the first if that does not end well."""
         super().start()
-        wait_for(self._now.world, self.ended, "the deployment by CodeDeploy", math.inf)
+        wait_for(self._now.world, self.ended, "the CodeDeploy deployment to finish", math.inf)
         if self.outcome()[0] is not Outcome.DEPLOYED:
             return
-        self._now.world.events.say("stage", "the service moves to ECS: deploying its stacks again")
+        self._now.world.events.say(
+            "stage", "redeploying the stacks to migrate the service to the ecs engine"
+        )
         provision(self._now.world, self._now.assembly(MOVED))
         self._request = {}
         super().start()
@@ -184,22 +186,22 @@ class Way:
 
 QUORUMSHIFT = Way(
     "quorumshift",
-    "the votes are handed over before blue ends",
+    "votes move to the green tasks before the blue ones stop",
     False,
     1.0,
     lambda now: Execution(now.world, now.configuration.names, now.request),
 )
 SCHEDULED = Way(
     "schedule",
-    "its schedule asks for that, when its time comes",
+    "triggered by the service's schedule",
     False,
     1.0,
     lambda now: Scheduled(now.world, now.configuration.names, now.aws.schedules),
-    deploys="what serves, once more",
+    deploys="the current revision again",
 )
 MOVE = Way(
     "codedeploy-to-ecs",
-    "by CodeDeploy; then ECS takes the service over and deploys it again",
+    "first with CodeDeploy, then again after migrating to the ecs engine",
     False,
     1.0,
     Move,
@@ -207,7 +209,7 @@ MOVE = Way(
 )
 BASELINE = Way(
     "baseline",
-    "green votes by itself, CodeDeploy ends blue at once",
+    "green tasks join as voters, and CodeDeploy stops blue immediately",
     True,
     10.0,
     lambda now: PlainDeployment(now.world, now.configuration),

@@ -49,7 +49,7 @@ class Aftermath:
 
         Raises ``NotSeen`` with what is left when it is not in order by then.
         """
-        what = "the rollback to end, and every lock without a vote to be given back"
+        what = "the rollback to finish and all non-voters to be unlocked"
         longest = self.longest + more
         for _ in range(2):  # in order for a while: one thing may end just before another begins
             wait_for(self._world, lambda: not self._left(), what, longest, self._left)
@@ -64,10 +64,14 @@ class Aftermath:
         handovers = running(self._world, self._names.handover)
         return "; ".join(
             [
-                *(f"{each} runs" for each in self._engine.known() if self._engine.runs(each)),
-                *(f"the task at {task} is locked and does not vote" for task in self._useless()),
-                *(f"{each} runs" for each in handovers),
-                *(f"the scaling of {each} is suspended" for each in self._suspended()),
+                *(
+                    f"{each} is still running"
+                    for each in self._engine.known()
+                    if self._engine.runs(each)
+                ),
+                *(f"the task at {task} is locked but is not a voter" for task in self._useless()),
+                *(f"{each} is still running" for each in handovers),
+                *(f"auto scaling is suspended for {each}" for each in self._suspended()),
             ]
         )
 

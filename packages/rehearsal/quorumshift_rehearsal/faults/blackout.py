@@ -45,7 +45,7 @@ class Blackout:
     def begin(self) -> None:
         """Every function goes down, and the operator stops the deployment with its rollback."""
         self._deployment = self._engine.newest()
-        self._world.events.say("fault", "every function is down")
+        self._world.events.say("fault", "all Lambda functions are down")
         self._lambdas.take_down()
         self._interruptions.stop()
 
@@ -57,13 +57,13 @@ class Blackout:
         wait_for(
             self._world,
             self._is_idle,
-            "everything to rest without functions",
+            "the service to settle while Lambda is down",
             self._aftermath.longest,
         )
         self._world.sleep(STILL_SECONDS)
-        said = "has" if self._observer.snapshot().has_quorum else "HAS NOT"
+        said = "has" if self._observer.snapshot().has_quorum else "has LOST"
         held = ", ".join(sorted(task.address for task in self._aftermath.locked())) or "none"
-        text = f"without functions the cluster {said} its quorum (locked: {held}); they come back"
+        text = f"restoring Lambda; the cluster {said} quorum after the outage (locked: {held})"
         self._world.events.say("fault", text)
         self._lambdas.bring_back()
         self._aftermath.wait()

@@ -31,7 +31,7 @@ def lose_writes(world: World, container: int, follower: str, leader: str) -> Non
     process, which starts etcd again. Returns when the member answers again."""
     pid, data = next(_etcds_under(container), (0, Path()))
     if not pid:
-        raise RuntimeError(f"the task at {follower} runs no etcd")
+        raise RuntimeError(f"the task at {follower} is not running etcd")
     os.kill(pid, signal.SIGSTOP)
     try:
         wait_for(world, lambda: _position(leader)[0] > 0, "the leader", _DEADLINE_SECONDS)
@@ -41,8 +41,13 @@ def lose_writes(world: World, container: int, follower: str, leader: str) -> Non
         claim_applied(data, index)
     finally:
         os.kill(pid, signal.SIGKILL)
-    world.events.say("fault", f"etcd at {follower} crashes, and loses writes", node=follower)
-    wait_for(world, lambda: _position(follower)[1] > index, "its return", _DEADLINE_SECONDS)
+    world.events.say("fault", f"etcd at {follower} crashes and loses writes", node=follower)
+    wait_for(
+        world,
+        lambda: _position(follower)[1] > index,
+        "the crashed etcd to restart",
+        _DEADLINE_SECONDS,
+    )
 
 
 def _position(address: str) -> tuple[int, int]:
@@ -68,5 +73,5 @@ def claim_applied(data: Path, index: int) -> None:
     file = data / "member/snap/db"
     changed, found = _APPLIED.subn(lambda _: index.to_bytes(8), file.read_bytes())
     if not found:
-        raise RuntimeError(f"{file} has no consistent_index, so it was not damaged")
+        raise RuntimeError(f"could not corrupt {file}: it has no consistent_index")
     file.write_bytes(changed)

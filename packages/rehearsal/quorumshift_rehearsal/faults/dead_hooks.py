@@ -35,7 +35,7 @@ def silence_hook(world: World, names: Names) -> None:
     function, file = names.function(SILENT_HOOK), f"{module(SILENT_HOOK).replace('.', '/')}.py"
     package = packed({file: _SAYS})
     world.client("lambda").update_function_code(FunctionName=function, ZipFile=package)
-    world.events.say("fault", f"the function {function} will never say yes or no")
+    world.events.say("fault", f"the Lambda function {function} will never return a final result")
 
 
 def kill_hook(
@@ -51,14 +51,14 @@ def kill_hook(
     before = len(aws.calls.all())  # ECS has asked this hook when it created the service, too
     while not any(call.caller == function for call in aws.calls.all()[before:]):
         if limit.is_over() or world.stopping.wait(_POLL_SECONDS):
-            raise NotSeen(f"{function} asked AWS nothing within {BEGIN_SECONDS:.0f} s")
+            raise NotSeen(f"{function} made no AWS API call within {BEGIN_SECONDS:.0f} s")
     if not aws.lambdas.kill(function):
-        raise NotSeen(f"{function} had ended before it could be killed")
-    said = f"the process of the function {function} is killed while it runs"
+        raise NotSeen(f"{function} finished before it could be killed")
+    said = f"killed the running Lambda function {function}"
     world.events.say("fault", said, function=function)
     for pause in RETRY_SECONDS if tried_again else ():
         limit = Limit(world.real(pause) + BEGIN_SECONDS)
         while not aws.lambdas.kill(function):
             if limit.is_over() or world.stopping.wait(_POLL_SECONDS):
-                raise NotSeen(f"{function} was not tried again by Lambda")
-        world.events.say("fault", f"{said}, again", function=function)
+                raise NotSeen(f"Lambda did not retry {function}")
+        world.events.say("fault", f"{said} again", function=function)

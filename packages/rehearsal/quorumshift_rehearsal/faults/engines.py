@@ -135,7 +135,7 @@ class EcsEngine:
 
 def preempt(world: World, names: Names) -> None:
     """Deploy what the service is once more, as its console's button does."""
-    world.events.say("fault", "somebody else deploys the service")
+    world.events.say("fault", "another tool deploys the service")
     world.client("ecs").update_service(
         cluster=names.cluster, service=names.service, forceNewDeployment=True
     )

@@ -208,8 +208,11 @@ class FaultInjector:
             error = self._failures[0]
             raise RuntimeError(f"{fault.name}: {type(error).__name__}: {error}") from error
         if not self._struck:
-            came = f"what came: {', '.join(dict.fromkeys(self._came)) or 'nothing of the kind'}"
-            raise NeverCame(f"{fault.name}: its moment never came, so nothing was done ({came})")
+            came = f"reached: {', '.join(dict.fromkeys(self._came)) or 'none'}"
+            raise NeverCame(
+                f"the {fault.name} fault was not injected, because the deployment never reached "
+                f"that point ({came})"
+            )
 
     def _do(self, action: Action, moment: Moment, step: Step | None) -> None:
         victims = self._victims
@@ -219,9 +222,9 @@ class FaultInjector:
             case Action.DAMAGE_COPY:
                 self._move_leader(victims.damage_follower())
             case Action.KILL_BLUE_LEADER:
-                victims.kill(victims.blue_leader(), "the leader, blue")
+                victims.kill(victims.blue_leader(), "the blue leader")
             case Action.KILL_BLUE_FOLLOWER:
-                victims.kill(victims.blue_follower(), "a follower, blue")
+                victims.kill(victims.blue_follower(), "a blue follower")
             case Action.KILL_GREEN:
                 victims.kill(victims.green(step), "green")
             case Action.SCALE_IN:
@@ -280,16 +283,18 @@ class FaultInjector:
             case Action.FIRE_SCHEDULE:
                 self._fire_schedule()
             case _:
-                raise ValueError(f"{action.name} is not done while a deployment runs")
+                raise ValueError(f"{action.name} can't be injected during a deployment")
 
     def _outlast(self) -> None:
         if not self._aws.outage.end():
-            raise RuntimeError("nobody asked AWS for anything meanwhile, so nothing was rehearsed")
+            raise RuntimeError(
+                "no AWS API calls were made during the outage, so the fault had no effect"
+            )
 
     def _lose_reply(self, step: Step, proceed: Callable[[], Answered]) -> Answered:
         """The function ran to its end; the connection that its answer takes broke."""
         proceed()
-        said = f"the answer to {step.kind} {step.address} is lost; the step was done"
+        said = f"{step.kind} {step.address} succeeded, but its response was dropped"
         self._world.events.say("fault", said, node=step.address)
         return failed_in_lambda("Lambda.SdkClientException", "The connection was reset")
 
@@ -297,7 +302,7 @@ class FaultInjector:
         self._cut_off(self._victims.leader(), "the leader")
 
     def _cut_off(self, address: str, what: str) -> None:
-        said = f"cutting {address}, {what}, off from its peers"
+        said = f"partitioning {address} ({what}) from its peers"
         self._world.events.say("fault", said, node=address)
         PeerCuts(self._world).cut(address)
 
@@ -306,17 +311,21 @@ class FaultInjector:
         second = Scheduled(self._world, self._names, self._aws.schedules)
         second.start()
         second.skipped()
-        self._world.events.say("fault", "the schedule's execution was skipped: one is under way")
+        self._world.events.say(
+            "fault", "the scheduled deployment was skipped because another is in progress"
+        )
 
     def _deploy_twice(self) -> None:
         """Somebody else starts one: it must be refused, and touch nothing of the first."""
         second = Execution(self._world, self._names, {})
         second.start()
-        wait_for(self._world, second.ended, "the end of a second deployment", DEADLINE_SECONDS)
+        wait_for(self._world, second.ended, "the second deployment to finish", DEADLINE_SECONDS)
         outcome, cause = second.outcome()
         if outcome is not Outcome.FAILED or second.error() != DeploymentActive.__name__:
-            raise RuntimeError(f"a second deployment was not refused: {outcome}: {cause}")
-        self._world.events.say("fault", f"a second deployment was refused: {cause}")
+            raise RuntimeError(
+                f"the second deployment should have been rejected, but ended as {outcome}: {cause}"
+            )
+        self._world.events.say("fault", f"the second deployment was rejected: {cause}")
 
     def _break_hook(self) -> None:
         """Spoil one variable of the hook's environment, as a bad release of it would."""
@@ -329,7 +338,9 @@ class FaultInjector:
         client.update_function_configuration(
             FunctionName=function, Environment={"Variables": variables}
         )
-        self._world.events.say("fault", f"the function {function} will raise", function=function)
+        self._world.events.say(
+            "fault", f"the Lambda function {function} will throw an error", function=function
+        )
 
     def _move_leader(self, to: str = "") -> None:
         raft = EtcdRaft(EtcdClient(CLIENT_PORT))  # samples without an etcd refuse this fault
@@ -374,7 +385,9 @@ def update_stacks(world: World) -> bool:
     """Deploy all stacks with what :func:`changed` makes of them. ``False``: CodeDeploy deploys the
     service, so ECS has refused to change it."""
     client = world.client("cloudformation")
-    world.events.say("fault", "somebody deploys the stacks with other settings of the service")
+    world.events.say(
+        "fault", "someone updates the CloudFormation stacks with different service settings"
+    )
     for stack in sorted(client.describe_stacks()["Stacks"], key=itemgetter("CreationTime")):
         name = stack["StackName"]
         template = client.get_template(StackName=name)["TemplateBody"]
@@ -387,6 +400,6 @@ def update_stacks(world: World) -> bool:
             said = error.response["Error"]["Message"]
             if OWNED not in said:
                 raise
-            world.events.say("fault", f"the stack {name} stays as it was: {said}")
+            world.events.say("fault", f"the stack {name} was not updated: {said}")
             return False
     return True

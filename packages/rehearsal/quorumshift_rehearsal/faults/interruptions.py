@@ -24,22 +24,22 @@ class Interruptions:
         """Set the first alarm to ALARM, as operators do on a game day, again and again (CloudWatch
         soon judges anew) until the deployment has been interrupted."""
         deployment, alarm = self._engine.newest(), self._engine.alarm()
-        self._world.events.say("fault", f"the alarm {alarm} rings", alarm=alarm)
+        self._world.events.say("fault", f"the alarm {alarm} fires", alarm=alarm)
 
         def interrupted() -> bool:
             if self._engine.is_stopped(deployment):
                 return True
             self._world.client("cloudwatch").set_alarm_state(
-                AlarmName=alarm, StateValue="ALARM", StateReason="A fault was asked for."
+                AlarmName=alarm, StateValue="ALARM", StateReason="Fault injected by the rehearsal."
             )
             return False
 
-        wait_for(self._world, interrupted, "the engine to hear the alarm", HEARD_SECONDS)
+        wait_for(self._world, interrupted, "the deployment to react to the alarm", HEARD_SECONDS)
 
     def stop(self) -> None:
         """Press "stop and roll back"."""
         deployment = self._engine.newest()
-        self._world.events.say("fault", f"a person stops {deployment} with its rollback")
+        self._world.events.say("fault", f"an operator stops and rolls back {deployment}")
         self._engine.stop(deployment)
 
     def kill_handover(self) -> None:
@@ -55,7 +55,7 @@ class Interruptions:
     def _stop_execution(self, execution: str) -> None:
         self._world.events.say("fault", f"stopping the execution {execution}")
         self._world.client("stepfunctions").stop_execution(
-            executionArn=execution, error="Rehearsed", cause="A fault was asked for."
+            executionArn=execution, error="Rehearsed", cause="Fault injected by the rehearsal."
         )
 
     def running(self, machine: str) -> list[str]:

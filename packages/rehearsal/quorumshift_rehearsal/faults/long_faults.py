@@ -83,8 +83,8 @@ class LongFaults:
         leader = self._victims.leader()
         said = self.command("replace", leader, "--yes")
         if said.returncode != ExitCode.REFUSED or "replaces every node" not in said.stderr:
-            raise RuntimeError(f"`quorumshift replace` was not refused: {said}")
-        self._say(f"`quorumshift replace {leader}` was refused: {said.stderr.strip()}")
+            raise RuntimeError(f"`quorumshift replace` was not rejected as expected: {said}")
+        self._say(f"`quorumshift replace {leader}` was rejected: {said.stderr.strip()}")
 
     def stop(self) -> None:
         """The operator stops the deployment with the command."""

@@ -114,5 +114,5 @@ def read_moment(text: str) -> Moment | None:
 def examples(phases: tuple[Phase, ...]) -> str:
     """What can be typed for the moments of these phases, as a list."""
     steps = f"{', '.join(f'{kind}-1' for kind in STEP_KINDS)} and so on"
-    words = {Phase.TRAFFIC: "a step of the traffic such as 30%", Phase.STEP: steps}
+    words = {Phase.TRAFFIC: "a traffic percentage such as 30%", Phase.STEP: steps}
     return ", ".join(words.get(phase, phase.value) for phase in phases)

@@ -36,7 +36,10 @@ class PeerCuts:
         """
         with self._lock:
             if self._files.revision_of(address) is None:
-                raise CannotCut(f"{address} has no relay: run an image that is 'relayed'")
+                raise CannotCut(
+                    f"can't partition {address}, which has no relay; use an image with the "
+                    "'relayed' behaviour"
+                )
             self._change(self._files.cuts().addresses | {address})
 
     def mend(self, address: str) -> None:
@@ -52,8 +55,8 @@ class PeerCuts:
         while behind := self._behind(revision):
             if limit.is_over():
                 raise CannotCut(
-                    f"no word from the relay of {', '.join(behind)} within "
-                    f"{_DEADLINE_SECONDS:.0f} s: is its image 'relayed'?"
+                    f"the relay on {', '.join(behind)} did not respond within "
+                    f"{_DEADLINE_SECONDS:.0f} s; check that its image has the 'relayed' behaviour"
                 )
             self._world.stopping.wait(_POLL_SECONDS)
 

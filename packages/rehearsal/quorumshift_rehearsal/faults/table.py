@@ -36,46 +36,46 @@ class Action(StrEnum):
     """What is done to the world."""
 
     NOTHING = "nothing"
-    CUT_FOLLOWER_BEFORE = "cut a follower off from its peers before the deployment starts"
-    LOSE_TASK_BEFORE = "kill a follower's task, and wait until the votes have followed"
-    DROP_EVENTS = "have AWS deliver no event"
-    CRASH_HOOK = "make the Lambda of one hook raise"
-    SILENCE_HOOK = "make a hook ask for more time again and again"
-    KILL_HOOK = "kill the process of a hook's Lambda while it runs"
-    FIRE_SCHEDULE = "let the service's schedule come due"
+    CUT_FOLLOWER_BEFORE = "partition a follower before the deployment starts"
+    LOSE_TASK_BEFORE = "kill a follower's task, and wait for its replacement to vote"
+    DROP_EVENTS = "drop all EventBridge events"
+    CRASH_HOOK = "make a hook's Lambda function throw an error"
+    SILENCE_HOOK = "keep a hook pending forever"
+    KILL_HOOK = "kill a hook's Lambda function mid-run"
+    FIRE_SCHEDULE = "trigger a scheduled deployment"
     MOVE_LEADER = "move leadership to another voter"
-    DAMAGE_COPY = "make a blue voter lose writes unnoticed, and then lead"
-    KILL_BLUE_LEADER = "kill the blue task that leads"
-    KILL_BLUE_FOLLOWER = "kill a blue task that votes and does not lead"
+    DAMAGE_COPY = "make a blue voter silently lose writes and become the leader"
+    KILL_BLUE_LEADER = "kill the blue leader's task"
+    KILL_BLUE_FOLLOWER = "kill a blue follower's task"
     KILL_GREEN = "kill a green task"
-    SCALE_IN = "set the desired count lower, as a person would"
-    SCALE_OUT = "set the desired count higher, as a person would"
-    SAW_TOOTH = "set the desired count lower and back again, twice"
-    REPLACE = "replace the node that leads, as a person would"
-    RETIRE = "retire the blue task that leads"
-    INTERRUPT = "take the Spot capacity of the blue task that leads back"
-    INTERRUPT_FOLLOWER = "take the Spot capacity of a blue task that follows back"
-    INTERRUPT_TWO = "take that of both back"
-    LOSE_ZONE = "lose the availability zone of the task that leads"
-    LOSE_ZONE_FOR_A_WHILE = "the same, until ECS can bring tasks back there"
-    LOSE_QUORUM = "kill so many voters that no quorum is left; a person recovers"
-    CUT_LEADER = "cut the leader off from its peers"
-    FIRE_ALARM = "make the deployment's alarm ring"
-    STOP = "stop the deployment with rollback, as a person would"
-    STOP_WITHOUT_FUNCTIONS = "end every function, then stop the deployment with rollback"
-    WITHOUT_FUNCTIONS = "end every function until half of a lock's time has passed"
-    KILL_DEPLOY = "stop the execution of deploy"
-    DEPLOY_TWICE = "start a second deployment by hand"
-    PREEMPT = "have somebody else deploy the service, past the state machine"
-    UPDATE_STACKS = "deploy the service's templates with changes"
-    KILL_HANDOVER = "stop the execution of the handover"
-    API_OUTAGE = "have AWS answer no function for a while"
-    LOSE_REPLY = "do the step and lose the answer"
-    CRASH_LATE = "kill each new server a minute after it has begun to vote"
-    HANG = "freeze each new server a minute after it has begun to vote"
-    HANG_MAJORITY = "freeze most servers before the deployment; a person does as advised"
-    MOVE_TAG = "push a version that crashes late to the tag that runs, and force a deployment"
-    TWINS = "deploy from outside, and set ECS's default percentages in the same calls"
+    SCALE_IN = "lower the desired count"
+    SCALE_OUT = "raise the desired count"
+    SAW_TOOTH = "lower and restore the desired count, twice"
+    REPLACE = "replace the leader"
+    RETIRE = "retire the blue leader's task"
+    INTERRUPT = "send a Spot interruption to the blue leader"
+    INTERRUPT_FOLLOWER = "send a Spot interruption to a blue follower"
+    INTERRUPT_TWO = "send Spot interruptions to the blue leader and a follower"
+    LOSE_ZONE = "fail the leader's Availability Zone"
+    LOSE_ZONE_FOR_A_WHILE = "fail the leader's Availability Zone temporarily"
+    LOSE_QUORUM = "kill a majority of the voters, then recover the cluster"
+    CUT_LEADER = "partition the leader from its peers"
+    FIRE_ALARM = "fire the deployment's alarm"
+    STOP = "stop and roll back the deployment"
+    STOP_WITHOUT_FUNCTIONS = "take Lambda down, then stop and roll back the deployment"
+    WITHOUT_FUNCTIONS = "take Lambda down for half a lock's lifetime"
+    KILL_DEPLOY = "abort the deploy execution"
+    DEPLOY_TWICE = "start a second deployment manually"
+    PREEMPT = "deploy the service directly, bypassing the state machine"
+    UPDATE_STACKS = "update the service's CloudFormation stacks"
+    KILL_HANDOVER = "abort the handover execution"
+    API_OUTAGE = "make AWS API calls from Lambda fail temporarily"
+    LOSE_REPLY = "drop the response to a successful step"
+    CRASH_LATE = "kill each new server a minute after it becomes a voter"
+    HANG = "freeze each new server a minute after it becomes a voter"
+    HANG_MAJORITY = "freeze most servers before the deployment, then follow the advice in status"
+    MOVE_TAG = "move the running tag to a crashing image, and force a deployment"
+    TWINS = "deploy with another tool that resets ECS's deployment percentages"
 
 
 INTERRUPTS = (Action.INTERRUPT, Action.INTERRUPT_FOLLOWER, Action.INTERRUPT_TWO)
@@ -378,23 +378,25 @@ def parse_fault(text: str) -> Fault:
     if fault is None:
         close = difflib.get_close_matches(name, FAULTS, 1)
         meant = f"did you mean {close[0]}? " if close else ""
-        raise ValueError(f"there is no fault {name!r}: {meant}choose one of {', '.join(FAULTS)}")
+        raise ValueError(f"unknown fault {name!r}; {meant}choose one of {', '.join(FAULTS)}")
     if not at:
         return fault
     if not fault.moments:
-        raise ValueError(f"{name} has no moments; write {name} alone")
+        raise ValueError(f"the timing of {name} can't be changed; use {name} without @MOMENT")
     seconds = fault.seconds
     if seconds and ":" in when:
         when, _, lasts = when.partition(":")
         if not re.fullmatch(r"[1-9]\d{0,4}", lasts) or int(lasts) > LONGEST_OUTAGE:
             raise ValueError(
-                f"{name} lasts 1 to {LONGEST_OUTAGE} seconds, not {lasts!r}; write it as in "
-                f"{name}@{fault.moment}:{seconds}"
+                f"the duration of {name} must be 1 to {LONGEST_OUTAGE} seconds, not {lasts!r}; "
+                f"for example, {name}@{fault.moment}:{seconds}"
             )
         seconds = int(lasts)
     moment = read_moment(when)
     if moment is None or moment.phase not in fault.moments:
-        raise ValueError(f"{name} has no moment {when!r}; it has {examples(fault.moments)}")
+        raise ValueError(
+            f"{name} can't be injected at {when!r}; choose from {examples(fault.moments)}"
+        )
     asked = f"{name}@{moment}" + (f":{seconds}" if seconds != fault.seconds else "")
     return replace(fault, name=asked, moment=moment, seconds=seconds)
 

@@ -38,7 +38,9 @@ class Victims:
         """Raises :class:`NotSeen` when the leader is green by now."""
         leader = self.leader()
         if leader not in self._running(blue=True):
-            raise NotSeen(f"no blue node leads: {leader} does, and it is green; strike earlier")
+            raise NotSeen(
+                f"the leader ({leader}) is already a green node; inject the fault earlier"
+            )
         return leader
 
     def blue_follower(self) -> str:
@@ -46,7 +48,7 @@ class Victims:
         leader, blue = self.leader(), self._running(blue=True)
         found = [address for address in self.voters() if address in blue and address != leader]
         if not found:
-            raise NotSeen("no blue follower votes; strike earlier")
+            raise NotSeen("no blue follower is still a voter; inject the fault earlier")
         return found[0]
 
     def green(self, step: Step | None) -> str:
@@ -61,7 +63,7 @@ class Victims:
             green, key=lambda each: (order.index(members.get(each, RaftRole.NON_MEMBER)), each)
         )
         if not found:
-            raise NotSeen("no green task runs; strike later")
+            raise NotSeen("no green task is running yet; inject the fault later")
         return found[0]
 
     def follower(self) -> str:
@@ -71,13 +73,13 @@ class Victims:
 
     def kill(self, address: str, what: str) -> None:
         """SIGKILL, and wait until ECS and the cluster's observer both see it."""
-        self._world.events.say("fault", f"killing the task at {address}, {what}", node=address)
+        self._world.events.say("fault", f"killing the task at {address} ({what})", node=address)
         task = self._task_at(address)
         self._ecs.kill(task.arn, signal.SIGKILL)
         wait_for(
             self._world,
             lambda: task.pid is None and not self._answers(address),
-            f"the end of the task at {address}",
+            f"the task at {address} to stop",
             DEAD_SECONDS,
         )
 
@@ -103,7 +105,9 @@ class Victims:
         leader = self.leader()
         voters = sorted(self.voters(), key=lambda address: address != leader)
         dead = voters[: len(voters) - quorum(len(voters)) + 1]
-        self._world.events.say("fault", f"{', '.join(dead)} crash at once: the quorum is lost")
+        self._world.events.say(
+            "fault", f"{', '.join(dead)} crash at the same time, and the cluster loses quorum"
+        )
         for task in [self._ecs.task_at(address) for address in dead]:
             self._ecs.kill(task, signal.SIGKILL)
 
@@ -120,7 +124,7 @@ class Victims:
             voters, tasks = set(self.voters()), self._running(blue=True)
             return voters == tasks and len(voters) == count
 
-        wait_for(self._world, followed, "a vote for the new task", SUCCESSION_SECONDS)
+        wait_for(self._world, followed, "the new task to become a voter", SUCCESSION_SECONDS)
 
     def _task_at(self, address: str) -> TaskRecord:
         arn = self._ecs.task_at(address)

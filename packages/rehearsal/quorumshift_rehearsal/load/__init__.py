@@ -52,19 +52,20 @@ class Load:
         first_answer = Limit(_FIRST_ANSWER_SECONDS)
         seen = self._child.wait_for(
             lambda seen: seen.total > seen.failed or (seen.failed > 0 and first_answer.is_over()),
-            "an answered request",
+            "a successful request",
             _START_SECONDS,
         )
         if seen.total == seen.failed:
             raise ReporterFailed(
-                f"no request to {self._url} was answered well within {seen.at:.1f} s: "
-                f"{seen.last_error or 'none has ended yet'}; is the service up?"
+                f"no request to {self._url} succeeded within {seen.at:.1f} s "
+                f"({seen.last_error or 'all are still pending'}); check that the service is "
+                "running"
             )
 
     def snapshot(self) -> LoadSnapshot:
         """What was counted so far; at most half a second old. Raises ``ReporterFailed`` when the
         process died."""
-        return self._child.wait_for(lambda _seen: True, "a report", _START_SECONDS)
+        return self._child.wait_for(lambda _seen: True, "a progress report", _START_SECONDS)
 
     def latest(self) -> LoadSnapshot | None:
         """For views; see :meth:`Reporter.latest`."""
@@ -76,4 +77,4 @@ class Load:
         Without a ``quorum`` that could answer, what cannot be read is counted as unreadable. With
         one it raises ``ReporterFailed``, as it does when the process died.
         """
-        return final_count(self._child, self._url, "writes", "the load's", quorum=quorum)
+        return final_count(self._child, self._url, "writes", "the load generator's", quorum=quorum)

@@ -18,18 +18,20 @@ def main() -> int:
     die_with_parent()
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
     parser = argparse.ArgumentParser(prog="quorumshift_rehearsal.load")
-    parser.add_argument("--url", required=True, help="http://host:port of the service")
-    parser.add_argument("--rate", type=int, default=200, help="requests a second (default 200)")
+    parser.add_argument("--url", required=True, help="the service's URL, as http://host:port")
+    parser.add_argument("--rate", type=int, default=200, help="requests per second (default 200)")
     parser.add_argument(
-        "--writes", type=int, default=50, help="percent of them that write (default 50)"
+        "--writes", type=int, default=50, help="the percentage of writes (default 50)"
     )
-    parser.add_argument("--protocol", default=KV, help="kv (default), etcd, get or a stock server")
-    parser.add_argument("--path", default="", help="what the protocol get asks for")
-    parser.add_argument("--instances", type=Path, help="the stage's list of tasks")
+    parser.add_argument("--protocol", default=KV, help="kv (default), etcd, get or a server's name")
+    parser.add_argument("--path", default="", help="the path that the get protocol requests")
+    parser.add_argument("--instances", type=Path, help="the simulator's task list")
     parser.add_argument("--first", default="", help="the image digest of version 1")
     parser.add_argument("--overwrites", default="no", help="yes: also overwrite a few keys")
-    parser.add_argument("--hosts", type=Path, help="the stage's DNS, without a load balancer")
-    parser.add_argument("--names", default="", help="the nodes' names in it, with commas")
+    parser.add_argument(
+        "--hosts", type=Path, help="the simulator's DNS, if there is no load balancer"
+    )
+    parser.add_argument("--names", default="", help="the nodes' DNS names, comma-separated")
     options = parser.parse_args()
     from quorumshift_rehearsal.load.generator import Service, run
     from quorumshift_rehearsal.load.stock import StockGenerator

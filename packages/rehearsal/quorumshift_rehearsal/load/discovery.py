@@ -26,7 +26,7 @@ class Endpoints(AbstractResolver):
     ) -> list[ResolveResult]:
         found = read_hosts(self._hosts, self._names)
         if not found:
-            raise OSError(None, "Cloud Map lists no task")
+            raise OSError(None, "no tasks are registered in Cloud Map")
         random.shuffle(found)
         return [
             ResolveResult(

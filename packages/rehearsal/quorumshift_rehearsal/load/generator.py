@@ -214,7 +214,7 @@ class Generator:
                 expected = value_of(key) if key and not write else None
                 error = _wrong(response.status, answer, expected, self.protocol)
         except TimeoutError:
-            error = f"no answer within {TIMEOUT_SECONDS:.0f} s"
+            error = f"no response within {TIMEOUT_SECONDS:.0f} s"
         except (aiohttp.ClientError, OSError) as broken:
             error = f"{type(broken).__name__}: {broken}"
         return version, None if error is None else f"{method}: {error}"
@@ -244,7 +244,7 @@ def _wrong(status: int, answer: bytes, expected: str | None, protocol: KeyValues
     try:
         value = protocol.value(json.loads(answer))
     except (ValueError, LookupError):
-        return f"{status}, but not an answer of the service: {answer[:200]!r}"
+        return f"{status}, but the response body is unexpected: {answer[:200]!r}"
     return None if value == expected else f"{status}, but the value is wrong: {value[:50]!r}"
 
 

@@ -47,7 +47,7 @@ class StockGenerator(Generator):
                     return self._version(address) or self._only_version(), None
                 value = await self._store.get(key)
         except TimeoutError:
-            problem = f"no answer within {TIMEOUT_SECONDS:.0f} s"
+            problem = f"no response within {TIMEOUT_SECONDS:.0f} s"
         except Exception as error:  # noqa: BLE001 # each client has errors of its own
             problem = f"{type(error).__name__}: {error}"
         else:
@@ -74,7 +74,7 @@ class StockGenerator(Generator):
                 try:
                     return await call(*given)
                 except Exception as error:  # noqa: BLE001 # each client has errors of its own
-                    print(f"{what} cannot be read back: {error!r}", file=sys.stderr)
+                    print(f"could not read back {what}: {error!r}", file=sys.stderr)
                     await asyncio.sleep(0.5)
 
         def get(key: str) -> Awaitable[str | None]:

@@ -67,7 +67,7 @@ class Observer:
     def snapshot(self) -> ObserverSnapshot:
         """What was seen last; at most half a second old, and not older than the last change.
         Raises ``ReporterFailed`` when the process died."""
-        return self._child.wait_for(lambda _seen: True, "a report", _START_SECONDS)
+        return self._child.wait_for(lambda _seen: True, "a progress report", _START_SECONDS)
 
     def latest(self) -> ObserverSnapshot | None:
         """For views; see :meth:`Reporter.latest`."""

@@ -16,9 +16,9 @@ def main() -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
     parser = argparse.ArgumentParser(prog="quorumshift_rehearsal.observer")
     parser.add_argument("--instances", type=Path, required=True, help="the service's tasks")
-    parser.add_argument("--no-etcd", action="store_true", help="ask GET /raft/status instead")
-    parser.add_argument("--port", type=int, required=True, help="where a member is asked")
-    parser.add_argument("--stock", default="", help="ask this stock server instead")
+    parser.add_argument("--no-etcd", action="store_true", help="poll GET /raft/status instead")
+    parser.add_argument("--port", type=int, required=True, help="the port to poll on each member")
+    parser.add_argument("--stock", default="", help="poll this type of server instead")
     options = parser.parse_args()
     from quorumshift_rehearsal.observer.watch import run
 

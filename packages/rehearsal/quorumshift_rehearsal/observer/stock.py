@@ -32,9 +32,9 @@ class StockGateway(Gateway):
         try:
             view = await loop.run_in_executor(self._threads, look, self._folder, address, seconds)
         except TimeoutError:
-            raise Silent(f"{address} is silent") from None
+            raise Silent(f"{address} did not respond") from None
         except OSError as error:
-            raise Refused(f"{address} does not answer: {error}") from None
+            raise Refused(f"{address} did not respond: {error}") from None
         self._last[address] = view
         learns = any(one.raft_id == view.raft_id and not one.votes for one in view.members)
         return Status(view.raft_id, "", view.term, view.leader, 0, len(view.members), learns)
@@ -43,7 +43,7 @@ class StockGateway(Gateway):
         """The list in that node's last answer."""
         view = self._last.get(address)
         if view is None or not view.members:
-            raise Silent(f"{address} lists no members")
+            raise Silent(f"{address} returned an empty member list")
         listed = (
             Member(one.raft_id, one.raft_id, one.address, not one.votes) for one in view.members
         )

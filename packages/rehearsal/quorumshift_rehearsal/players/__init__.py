@@ -60,20 +60,20 @@ class Players:
         connecting = Limit(_START_SECONDS)
         seen = self._child.wait_for(
             lambda seen: seen.connected >= self._count or connecting.is_over(),
-            "all players to be connected",
+            "all players to connect",
             math.inf,
         )
         if seen.connected < self._count:
             raise ReporterFailed(
-                f"{seen.connected} of {self._count} players are connected to {self._url}/ws after "
-                f"{seen.at:.0f} s: {seen.last_error or 'nobody answers'}; is the service up, and "
-                "does it take WebSockets?"
+                f"only {seen.connected} of {self._count} players connected to {self._url}/ws "
+                f"within {seen.at:.0f} s ({seen.last_error or 'no response'}); check that the "
+                "service is running and accepts WebSockets"
             )
 
     def snapshot(self) -> PlayersSnapshot:
         """What was counted so far; at most half a second old. Raises ``ReporterFailed`` when the
         process died."""
-        return self._child.wait_for(lambda _seen: True, "a report", _START_SECONDS)
+        return self._child.wait_for(lambda _seen: True, "a progress report", _START_SECONDS)
 
     def latest(self) -> PlayersSnapshot | None:
         """For views; see :meth:`Reporter.latest`."""

@@ -17,13 +17,15 @@ def main() -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
     shortest, longest = SESSION_SECONDS
     parser = argparse.ArgumentParser(prog="quorumshift_rehearsal.players")
-    parser.add_argument("--url", required=True, help="http://host:port of the service")
-    parser.add_argument("--count", type=int, default=300, help="players at one time (default 300)")
-    parser.add_argument("--pace", type=float, default=PACE, help="commands a second, of all")
-    parser.add_argument("--shortest", type=float, default=shortest, help="seconds of a session")
-    parser.add_argument("--longest", type=float, default=longest, help="seconds of a session")
+    parser.add_argument("--url", required=True, help="the service's URL, as http://host:port")
+    parser.add_argument("--count", type=int, default=300, help="concurrent players (default 300)")
+    parser.add_argument("--pace", type=float, default=PACE, help="total commands per second")
     parser.add_argument(
-        "--timeout", type=float, default=ANSWER_SECONDS, help="seconds to wait for an answer"
+        "--shortest", type=float, default=shortest, help="session length in seconds"
+    )
+    parser.add_argument("--longest", type=float, default=longest, help="session length in seconds")
+    parser.add_argument(
+        "--timeout", type=float, default=ANSWER_SECONDS, help="response timeout in seconds"
     )
     options = parser.parse_args()
     from quorumshift_rehearsal.players.crowd import run

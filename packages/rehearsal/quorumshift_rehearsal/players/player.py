@@ -114,7 +114,7 @@ class Player:
         }
         for link in late:
             if link is not None and not link.fault:
-                link.fault = f"no answer within {self._arena.timeout:.0f} s"
+                link.fault = f"no response within {self._arena.timeout:.0f} s"
                 self._close(link)
 
     def _wants_to_leave(self) -> bool:
@@ -168,7 +168,7 @@ class Player:
             link.told = True
             self._stirred.set()
         elif kind in ("Ack", "Nack"):
-            reason = f"refused: {said.get('reason')}" if kind == "Nack" else None
+            reason = f"rejected: {said.get('reason')}" if kind == "Nack" else None
             self._answered(str(said.get("id")), reason)
 
     def _answered(self, key: str, refused: str | None) -> None:
@@ -287,13 +287,13 @@ async def open_link(
     except aiohttp.WSServerHandshakeError as error:
         raise NoLink(f"status {error.status}") from None
     except TimeoutError:
-        raise NoLink(f"no answer within {timeout:.0f} s") from None
+        raise NoLink(f"no response within {timeout:.0f} s") from None
     except (aiohttp.ClientError, OSError) as error:
         raise NoLink(f"{type(error).__name__}: {error}") from error
     said = _read(first)
     if said.get("type") != "Welcome":
         await socket.close()
-        raise NoLink(f"{_shown(first)} instead of a Welcome")
+        raise NoLink(f"expected a Welcome message, but got {_shown(first)}")
     return Link(socket, str(said.get("version")), str(said.get("node")), clock())
 
 
@@ -313,4 +313,4 @@ def _shown(message: aiohttp.WSMessage) -> str:
         return f"{str(message.data)[:100]!r}"
     if message.type is aiohttp.WSMsgType.CLOSE:
         return f"code {message.data}"
-    return "no word"
+    return "no message"

@@ -26,7 +26,7 @@ from quorumshift_rehearsal.stock.base import StockServer
 
 _REAL = {"normal", "exit"}
 """The behaviours that need no sample: any program can be replaced by one that exits."""
-_EXITS = ("/bin/sh", "-c", "echo 'this version was made to exit at start' >&2; exit 1")
+_EXITS = ("/bin/sh", "-c", "echo 'simulated crash at startup' >&2; exit 1")
 _CALLS_PORT = 8081
 
 
@@ -72,14 +72,14 @@ class Program:
         if self.command:
             return f"your command, {shlex.join(self.command)}"
         if self.server:
-            return f"a stand-in: the unmodified {self.server.name} {_version(self.server)}"
+            return f"a sample cluster of unmodified {self.server.name} {_version(self.server)}"
         etcd = f"etcd {self.etcd_version}, {find_etcd().origin}" if self.etcd_version else ""
         if self.dockerfile:
-            return f"the files of {self.dockerfile}, with {etcd}"
+            return f"the files from {self.dockerfile}, with {etcd}"
         if self.stock:
-            return f"a stand-in: stock {etcd}, with its data on EFS and its name in Cloud Map"
-        inside = f" It runs {etcd}." if etcd else ""
-        sample = f"a stand-in, the sample {self.sample.name}, and nothing of yours."
+            return f"a sample cluster of unmodified {etcd}, using EFS and Cloud Map"
+        inside = f" It uses {etcd}." if etcd else ""
+        sample = f"the {self.sample.name} sample, not your own code."
         return f"{sample}{inside} {self.why}".strip()
 
     def overrides(self, plain: Configuration) -> dict[str, Any]:
@@ -138,11 +138,14 @@ def choose(
     if own := command or plain.rehearsal.command:
         if needs_sample:
             raise CannotStart(
-                f"{wants} needs a program that misbehaves on purpose, so it works with the "
-                "samples only; choose another fault, or rehearse without your command"
+                f"{wants} works only with the sample services, which can simulate that behaviour; "
+                "choose another fault, or rehearse without your own command"
             )
         if not plain.service.trial:
-            raise CannotStart(f"{file}: add service.trial_path; the load asks your command for it")
+            raise CannotStart(
+                f"{file}: set service.trial_path to the path that the load generator should "
+                "request from your program"
+            )
         dialect = plain.raft.dialect
         return Program(
             replace(sample, etcd=dialect == "etcd", players=0, contracts=False),
@@ -152,14 +155,14 @@ def choose(
     if sample.stock:
         return Program(sample)
     if not plain.raft.launcher:
-        return Program(sample, why="To run your own program, give --command.")
+        return Program(sample, why="To run your own program, use --command.")
     if needs_sample:
-        return Program(sample, why=f"{wants} needs a program that misbehaves on purpose.")
+        return Program(sample, why=f"{wants} works only with a sample service.")
     dockerfile = file.with_name(starter.DOCKERFILE)
     if file == sample.configuration:
         return Program(sample, launcher=True)
     if not dockerfile.exists():
-        return Program(sample, launcher=True, why=f"There is no {dockerfile}.")
+        return Program(sample, launcher=True, why=f"{dockerfile} was not found.")
     read_dockerfile(dockerfile, find_etcd().files)
     return Program(sample, launcher=True, dockerfile=dockerfile)
 
@@ -174,8 +177,12 @@ def _runnable(command: Sequence[str], folder: Path) -> tuple[str, ...]:
     first, *rest = command
     program = os.path.abspath(folder / first) if os.sep in first else shutil.which(first)
     if program is None or not os.path.isfile(program):
-        hint = f"write ./{first}" if (folder / first).is_file() else "build it, or mend the path"
-        raise CannotStart(f"the command {program or first} is not found; {hint}")
+        hint = (
+            f"did you mean ./{first}?"
+            if (folder / first).is_file()
+            else "build it, or fix the path"
+        )
+        raise CannotStart(f"the command {program or first} was not found; {hint}")
     if not os.access(program, os.X_OK):
         raise CannotStart(f"the command {program} is not executable; run chmod +x on it")
     files = (os.path.abspath(folder / w) if os.path.isfile(folder / w) else w for w in rest)

@@ -103,8 +103,10 @@ def _copy(layout: Layout, words: list[str], context: Path, of_stages: Mapping[st
         name = PurePosixPath(source).name
         found = of_stages.get(name) if "from" in flags else (context / source).absolute()
         if found is None:
-            raise ValueError(f"of other images a rehearsal has only {', '.join(of_stages)}")
+            raise ValueError(f"in a rehearsal, COPY --from can copy only {', '.join(of_stages)}")
         if not found.is_file():
-            raise ValueError(f"there is no file {found}, and a rehearsal copies single files")
+            raise ValueError(
+                f"{found} is missing or is not a file; a rehearsal can copy only individual files"
+            )
         path = layout.directory / target / (name if target.endswith(("/", ".")) else "")
         layout.files[path] = found, int(flags["chmod"], 8) if "chmod" in flags else None

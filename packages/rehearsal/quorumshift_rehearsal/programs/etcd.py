@@ -32,7 +32,7 @@ class EtcdBinaries:
 def find_etcd() -> EtcdBinaries:
     """A tool that is not beside the PATH's etcd is the bundled one."""
     bundled = {name: BUNDLED / name for name in ("etcd", "etcdctl", "etcdutl")}
-    origin = "which the rehearsal brings"
+    origin = "bundled with quorumshift"
     # The bundled package puts a wrapper of that name on the PATH of its environment.
     found = next((each for each in _on_path("etcd") if not _is_wrapper(each)), None)
     if found is not None:
@@ -41,7 +41,11 @@ def find_etcd() -> EtcdBinaries:
             beside = {name: found.with_name(name) for name in bundled}
             files = bundled | {name: file for name, file in beside.items() if file.exists()}
             return EtcdBinaries(_shown(version), files, f"from {found}")
-        why = f"is {_shown(version)}, too old" if version else "does not print its version"
+        why = (
+            f"is version {_shown(version)}, which is too old"
+            if version
+            else "did not report its version"
+        )
         origin += f" ({found} {why})"
     return EtcdBinaries(_shown(_version(bundled["etcd"])), bundled, origin)
 

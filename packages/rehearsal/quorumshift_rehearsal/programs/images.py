@@ -64,7 +64,7 @@ def push(
         ("contract", contract, CONTRACTS),
     ):
         if value not in known:
-            raise ValueError(f"{what} {value!r}: choose one of {', '.join(known)}")
+            raise ValueError(f"unknown {what} {value!r}; choose one of {', '.join(known)}")
     says = {
         VERSION: version,
         "QUORUMSHIFT_IMAGE_BEHAVIOUR": behaviour,

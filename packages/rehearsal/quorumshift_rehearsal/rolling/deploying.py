@@ -67,7 +67,9 @@ class Guarded(Execution):
 
     def _wait(self, followed: Callable[[], bool]) -> None:
         seconds = _FOLLOW_SECONDS + self._now.world.real(_SCHEDULE_SECONDS)
-        wait_for(self._now.world, followed, "an execution that follows ECS's deployment", seconds)
+        wait_for(
+            self._now.world, followed, "the guard to start tracking the ECS deployment", seconds
+        )
 
 
 class Outside(Guarded):
@@ -165,15 +167,15 @@ def _deployments(now: RunningService) -> list[dict[str, Any]]:
     return [one for service in found["services"] for one in service["deployments"]]
 
 
-GUARDED = Way("quorumshift", "ECS waits for one lock after the other", False, 1.0, Guarded)
-OUTSIDE = Way("quorumshift", "its owner updates every service at once", False, 1.0, Outside)
+GUARDED = Way("quorumshift", "the guard unlocks one node at a time", False, 1.0, Guarded)
+OUTSIDE = Way("quorumshift", "another tool updates every service at once", False, 1.0, Outside)
 WITH_TWINS = replace(
     OUTSIDE,
-    about="its owner updates every service at once, with ECS's default percentages",
+    about="another tool updates every service at once, with ECS's default percentages",
     begin=functools.partial(Outside, deploymentConfiguration=_ECS_DEFAULTS),
 )
 BY_TAG = replace(
-    OUTSIDE, about="its owner moves the tag, and forces a deployment of every service", begin=ByTag
+    OUTSIDE, about="another tool moves the image tag and force-deploys every service", begin=ByTag
 )
 WAY_OF_FAULT = {Action.TWINS: WITH_TWINS, Action.MOVE_TAG: BY_TAG, Action.HANG_MAJORITY: OUTSIDE}
 """The faults that say who deploys, and how."""
@@ -181,7 +183,7 @@ WAY_OF_FAULT = {Action.TWINS: WITH_TWINS, Action.MOVE_TAG: BY_TAG, Action.HANG_M
 
 def baseline(*, per_node: bool, declared: bool = False) -> Way:
     """The deployment without a guard. The new tasks of one service must then vote by themselves."""
-    about = "ECS restarts every node at once" if per_node else "new tasks vote by themselves"
+    about = "ECS restarts every node at once" if per_node else "new tasks join as voters"
     about = "ECS replaces every node at once" if declared and not per_node else about
     joins = not (per_node or declared)
-    return Way("baseline", f"{about}; nothing is locked", joins, 10.0, Unguarded, guarded=False)
+    return Way("baseline", f"{about}, with no locks", joins, 10.0, Unguarded, guarded=False)

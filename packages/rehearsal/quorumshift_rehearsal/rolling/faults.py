@@ -38,14 +38,14 @@ def check_fault(fault: Fault, *, per_node: bool, declared: bool = False) -> None
     name, at, _ = fault.name.partition("@")
     known = IN_SERVICE_PER_NODE if per_node else IN_BOTH_SHAPES if declared else IN_ONE_SERVICE
     if name not in known:
-        shape = "one service for each node" if per_node else "one service"
+        shape = "one service per node" if per_node else "a single service"
         raise CannotStart(
-            f"--fault {name} does not apply to a rolling deployment of {shape}; choose one of "
+            f"--fault {name} does not apply to a rolling deployment with {shape}; choose one of "
             + ", ".join(known)
         )
     if at and fault.moment and not _can_come(fault.moment):
         raise CannotStart(
-            f"--fault {fault.name}: a rolling deployment has the moments before, during, "
+            f"--fault {fault.name}: in a rolling deployment, the timing must be before, during, "
             "release-1, lock-1, release-2 and so on"
         )
 
@@ -77,7 +77,10 @@ class RollingInjector(FaultInjector):
         with failure.in_effect():
             yield
         if not failure.count:
-            raise NeverCame(f"{fault.name}: no new task voted for a minute, so nothing was done")
+            raise NeverCame(
+                f"the {fault.name} fault was not injected, because no new task was a voter for a "
+                "full minute"
+            )
 
     @contextlib.contextmanager
     def _hung_majority(self, fault: Fault) -> Iterator[None]:
@@ -122,7 +125,12 @@ class RollingInjector(FaultInjector):
                 self._done.set()
 
         def strike_at_vote(task: str) -> None:
-            wait_for(self._world, lambda: self._votes(task), "the new node's vote", _VOTE_SECONDS)
+            wait_for(
+                self._world,
+                lambda: self._votes(task),
+                "the new node to become a voter",
+                _VOTE_SECONDS,
+            )
             self._do(fault.action, moment, None)
 
         return listen
@@ -136,10 +144,10 @@ class RollingInjector(FaultInjector):
             alarm = alarm_of(self._configuration)
             self._world.events.say("fault", f"the alarm {alarm} fires", alarm=alarm)
             self._world.client("cloudwatch").set_alarm_state(
-                AlarmName=alarm, StateValue="ALARM", StateReason="A fault was asked for."
+                AlarmName=alarm, StateValue="ALARM", StateReason="Fault injected by the rehearsal."
             )
         elif action is Action.PREEMPT:
-            self._world.events.say("fault", "somebody else deploys every service")
+            self._world.events.say("fault", "another tool deploys every service")
             for service in self._configuration.ecs_services:
                 self._world.client("ecs").update_service(
                     cluster=self._names.cluster, service=service, forceNewDeployment=True

@@ -29,10 +29,15 @@ def freeze_majority(world: World, ecs: EcsEngine, observer: Observer, victims: V
     leader = victims.leader()
     voters = sorted(victims.voters(), key=lambda address: address != leader)
     hung = voters[: len(voters) - quorum(len(voters)) + 1]
-    world.events.say("fault", f"{', '.join(hung)} hang: the quorum is lost. Version 2 is the fix")
+    world.events.say("fault", f"{', '.join(hung)} hang and quorum is lost; version 2 has the fix")
     for address in hung:
         ecs.signal_server(ecs.task_at(address), HANG)
-    wait_for(world, lambda: not observer.snapshot().has_quorum, "the outage", _SEEN_SECONDS)
+    wait_for(
+        world,
+        lambda: not observer.snapshot().has_quorum,
+        "the cluster to lose quorum",
+        _SEEN_SECONDS,
+    )
 
 
 @contextlib.contextmanager
@@ -51,9 +56,11 @@ def operator(
             pause, shown = _LOOKS_SECONDS, command("status", "--output", "json")
             advised = json.loads(shown.stdout or "{}").get("nextCommand") or ""
             if (words := shlex.split(advised)[1:]) and words[0] in _FOLLOWED:
-                world.events.say("fault", f"the operator does as `status` says: {advised}")
+                world.events.say(
+                    "fault", f"the operator runs the command that `status` recommends: {advised}"
+                )
                 if (said := command(*words, "--yes")).returncode:
-                    raise RuntimeError(f"`{advised}` has failed: {said.stderr}")
+                    raise RuntimeError(f"`{advised}` failed: {said.stderr}")
 
     start(attend)
     try:

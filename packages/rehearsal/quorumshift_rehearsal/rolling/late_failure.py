@@ -80,5 +80,5 @@ class LateFailure:
             self._ecs.signal_server(task.arn, self._how)
             self.count += 1
             does = "hangs" if self._how is HANG else "crashes"
-            said = f"the server at {task.address} {does}, a minute after it has joined"
+            said = f"the server at {task.address} {does} one minute after joining"
             self._world.events.say("fault", said, node=task.address)

@@ -22,7 +22,7 @@ def main(module: str = "quorumshift_rehearsal.service.task") -> int:
         print(error, file=sys.stderr, flush=True)
         return 2
     if node.behaviour == "exit":
-        print(f"version {node.version} was made to exit at start", file=sys.stderr, flush=True)
+        print(f"version {node.version}: simulated crash at startup", file=sys.stderr, flush=True)
         return 1
     return importlib.import_module(module).run(node)
 

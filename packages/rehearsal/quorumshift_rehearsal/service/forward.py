@@ -79,7 +79,7 @@ class Store:
         clock = asyncio.get_running_loop().time
         deadline = clock() + RETRY_SECONDS
         timeout, pause = FIRST_TRY_SECONDS, _FIRST_PAUSE_SECONDS
-        said = "no member says that it leads"
+        said = "no member reports being the leader"
         while (left := deadline - clock()) > 0:
             leader = await self._view.find_leader(left)
             if leader is None:
@@ -89,14 +89,14 @@ class Store:
                     with leader.trying(limit):
                         return await self._gateway.post(leader.address, path, body)
             except TimeoutError:
-                said = f"{leader.address} is silent, or leads no more"
+                said = f"{leader.address} did not respond, or is no longer the leader"
                 timeout *= 2
             except NoAnswer as error:
                 said = str(error)
                 self._view.doubt(leader)
                 await asyncio.sleep(pause)
                 pause = min(pause * 2, _LAST_PAUSE_SECONDS)
-        raise NotServed(f"not served within {RETRY_SECONDS:.0f} s: {said}")
+        raise NotServed(f"request timed out after {RETRY_SECONDS:.0f} s: {said}")
 
 
 def _encode(text: str) -> str:

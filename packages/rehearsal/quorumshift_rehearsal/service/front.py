@@ -90,7 +90,7 @@ class Front:
             if slow:
                 await asyncio.sleep(SLOW_SECONDS)
             if failing:
-                return self._answer(500, error="this version fails")
+                return self._answer(500, error="simulated failure")
             try:
                 return await handler(request)
             except NotServed as error:

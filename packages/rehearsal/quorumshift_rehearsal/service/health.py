@@ -28,7 +28,7 @@ class Health:
     def fault(self) -> Fault | None:
         """``None`` until the node is asked to end."""
         if self._node.behaviour == "unhealthy":
-            return Fault(500, "this version was made to fail its health check")
+            return Fault(500, "simulated health check failure")
         if self.draining:
             return Fault(503, "shutting down")
         return None

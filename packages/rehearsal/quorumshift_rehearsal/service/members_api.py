@@ -101,7 +101,7 @@ class MembersApi:
         except NoAnswer as error:
             return _said(503, str(error))
         if own.leader == raft_id:  # etcd would remove it
-            return _said(409 if own.leads else 421, "the leader is not removed")
+            return _said(409 if own.leads else 421, "the leader can't be removed")
         members = await self._confirmed()
         if members is not None and raft_id not in {one.raft_id for one in members}:
             return web.Response(status=204)

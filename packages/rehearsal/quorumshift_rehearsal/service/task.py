@@ -31,7 +31,7 @@ async def _serve(node: Node) -> int:
     members = MembersApi(node.address, node.task.raft_port, core.gateway)
     if node.task.raft_port != CLIENT_PORT:  # else etcd itself is asked
         await members.start()
-    print(f"version {node.version} listens on {node.address}", flush=True)
+    print(f"version {node.version} listening on {node.address}", flush=True)
 
     async def drain() -> None:
         await front.drain()
@@ -94,5 +94,5 @@ async def _ask(node: Node, gateway: Gateway, view: View) -> str:
     try:
         await gateway.call(leader.address, path, body, _ANSWER_SECONDS)
     except (NoAnswer, Invalid) as error:
-        return f"self-join: {wanted.verb} was refused: {error}"
-    return f"self-join: {wanted.verb} was done"
+        return f"self-join: {wanted.verb} was rejected: {error}"
+    return f"self-join: {wanted.verb} succeeded"

@@ -23,7 +23,7 @@ def main() -> int:
         return 2
     node = settings.node
     if node.behaviour == "exit":
-        print(f"version {node.version} was made to exit at start", file=sys.stderr, flush=True)
+        print(f"version {node.version}: simulated crash at startup", file=sys.stderr, flush=True)
         return 1
     from quorumshift_rehearsal.snaketron.task import run
 

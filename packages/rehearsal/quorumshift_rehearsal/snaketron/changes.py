@@ -90,7 +90,7 @@ class Changes:
     async def _promote(self, raft_id: str, members: Members) -> Outcome:
         member = await self._member(raft_id, members)
         if isinstance(member, str):
-            return Outcome(False, f"No such member: {member}; let it join as a learner first")
+            return Outcome(False, f"No such member: {member}; add it as a learner first")
         if member.learner:
             await self._ask(_MEMBER + "promote", ID=member.raft_id)
         return Outcome(True)
@@ -117,7 +117,7 @@ class Changes:
             return Outcome(True)
         clock = asyncio.get_running_loop().time
         deadline = clock() + _LEADER_SECONDS
-        said = f"{NOT_YET}: no leader is known that could give way"
+        said = f"{NOT_YET}: there is no known leader to transfer leadership from"
         while (left := deadline - clock()) > 0:
             leader = await self._core.view.find_leader(left)
             if leader is None:
@@ -136,10 +136,10 @@ class Changes:
         """The member that is this server; else why there is none."""
         row = await self._directory.sure_row(raft_id)
         if row is None:
-            return f"there is no server {raft_id!r} in the table"
+            return f"server {raft_id!r} is not in the servers table"
         if not self._directory.is_current(row):
-            return f"server {raft_id} is gone: a newer one has its address {row.address}"
-        return members.get(row.address, f"server {raft_id} at {row.address} is no member")
+            return f"server {raft_id} was replaced by a newer server at {row.address}"
+        return members.get(row.address, f"server {raft_id} at {row.address} is not a member")
 
     async def _ask(self, path: str, address: str = "", **body: object) -> None:
         """Raises ``NoAnswer`` and ``Invalid``."""

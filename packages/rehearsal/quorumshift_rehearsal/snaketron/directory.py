@@ -72,7 +72,7 @@ class Directory:
             self._reading = asyncio.create_task(self._refresh())
         _, late = await asyncio.wait([self._reading], timeout=_TIMEOUT_SECONDS)
         if late:
-            self._doubt = Unreachable("the table of servers could not be read yet")
+            self._doubt = Unreachable("the servers table has not been read yet")
 
     async def _refresh(self) -> None:
         try:

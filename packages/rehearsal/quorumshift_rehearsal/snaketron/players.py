@@ -98,7 +98,7 @@ class Players(Sockets):
         _, late = await asyncio.wait(under_way, timeout=_FINISH_SECONDS)
         for command in late:
             command.cancel()
-            reason = "the node was told to end; whether it was written is not known"
+            reason = "the node is shutting down; the command may or may not have been written"
             await _send(socket, {"type": "Nack", "id": under_way[command], "reason": reason})
 
     def _ended(self, socket: Socket) -> None:
@@ -114,12 +114,12 @@ def read_command(text: str) -> tuple[str, str]:
     try:
         told = json.loads(text)
     except ValueError:
-        raise NotACommand("the text is not JSON") from None
+        raise NotACommand("the message is not valid JSON") from None
     if not isinstance(told, dict) or told.get("type") != "Command":
-        raise NotACommand('the text is not {"type": "Command", "id": …, "value": …}')
+        raise NotACommand('expected {"type": "Command", "id": …, "value": …}')
     key, value = told.get("id"), told.get("value")
     if not isinstance(key, str) or not key or not isinstance(value, str):
-        raise NotACommand("a command needs an id that is not empty and a value, both texts")
+        raise NotACommand("a command needs a non-empty string id and a string value")
     return key, value
 
 

@@ -45,7 +45,9 @@ class Raft:
     def raft_id(self) -> str:
         """Ours. Raises :class:`RaftDown` before there is one."""
         if self._registration.raft_id is None:
-            raise RaftDown("this node has no id yet: the table of servers could not be written")
+            raise RaftDown(
+                "this node has no ID yet, because it could not write to the servers table"
+            )
         return self._registration.raft_id
 
     async def status(self) -> Status:
@@ -53,7 +55,7 @@ class Raft:
         try:
             return await self._core.gateway.status(self._own, _ASK_SECONDS)
         except NoAnswer as error:
-            raise RaftDown(f"Raft is not up: {error}") from None
+            raise RaftDown(f"Raft is not running: {error}") from None
 
     async def confirmed_members(self, seconds: float = _ASK_SECONDS) -> tuple[Member, ...]:
         """The members, as a quorum has just confirmed them. Raises ``NoAnswer``."""

@@ -39,11 +39,11 @@ class Registration:
                 await self._beat()
             except Unreachable as error:
                 if not silent:
-                    print(f"registration: {error}; trying again", flush=True)
+                    print(f"registration: {error}; retrying", flush=True)
                 silent, pause = True, _AGAIN_SECONDS
             else:
                 if silent:
-                    print("registration: the database answers again", flush=True)
+                    print("registration: reconnected to the database", flush=True)
                 silent, pause = False, HEARTBEAT_SECONDS
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(pause):
@@ -66,7 +66,7 @@ class Registration:
             async with asyncio.timeout(seconds):
                 await self._left.wait()
         except TimeoutError:
-            print(f"registration: the database could not be told {OFFLINE!r}", flush=True)
+            print(f"registration: could not set the status to {OFFLINE!r}", flush=True)
 
     async def _beat(self) -> None:
         if self.raft_id is None:

@@ -81,8 +81,8 @@ def _database(environment: Mapping[str, str]) -> Database:
         ssl.create_default_context(cafile=ca or None)
     except OSError as error:
         raise InvalidNode(
-            f"SNAKETRON_DB_CA is {ca!r}, which is no PEM file ({error}): name the file with the "
-            "authority of the database's certificate"
+            f"SNAKETRON_DB_CA is {ca!r}, which is not a PEM file ({error}); set it to the "
+            "database's CA certificate file"
         ) from None
     return Database(
         host=required(environment, "SNAKETRON_DB_HOST"),

@@ -129,7 +129,11 @@ class Table:
                 return self._tls.wrap_socket(wire, server_hostname=self._settings.database.host)
             if answer == b"N" and self._settings.database.ca is None:
                 return wire
-            raise OSError("it offers no TLS" if answer == b"N" else "it hung up")
+            raise OSError(
+                "the server does not support TLS"
+                if answer == b"N"
+                else "the server closed the connection"
+            )
         except OSError:
             wire.close()
             raise

@@ -73,7 +73,7 @@ class _Task:
         await self._front.start()
         await self._api.start()
         await self._relay.start(node.address, self._settings.grpc_port)
-        print(f"version {node.version} listens on {node.address}", flush=True)
+        print(f"version {node.version} listening on {node.address}", flush=True)
 
     async def live(self) -> int:
         """Returns the exit code."""
@@ -111,7 +111,7 @@ class _Task:
                 await self._joining.stop()
                 said = await leave(self._core, self._raft, self._peers)
         except TimeoutError:
-            said = f"leaving: given up after {SHUTDOWN_SECONDS:.1f} s"
+            said = f"leaving: timed out after {SHUTDOWN_SECONDS:.1f} s"
         print(said, flush=True)
 
 
@@ -164,14 +164,18 @@ async def leave(core: Core, raft: Raft, peers: Peers) -> str:
     members = await core.membership.confirmed_members()
     us = next((each for each in members or () if each.address == core.node.address), None)
     if members is None or us is None:
-        return "leaving: not a member" if members else "leaving: no quorum answers"
+        return "leaving: not a member" if members else "leaving: the cluster has no quorum"
     if us.learner:
         return await _get_out(raft, peers)
     try:
         leads = (await raft.status()).leads
     except RaftDown as error:
         return f"leaving: {error}"
-    return await _give_way(core, members) if leads else "leaving: a voter stays a member"
+    return (
+        await _give_way(core, members)
+        if leads
+        else "leaving: this node is a voter, so it stays in the member list"
+    )
 
 
 async def _give_way(core: Core, members: tuple[Member, ...]) -> str:
@@ -184,10 +188,10 @@ async def _give_way(core: Core, members: tuple[Member, ...]) -> str:
         try:
             await core.gateway.call(core.node.address, TRANSFER, body, _CHANGE_SECONDS)
         except NoAnswer as error:
-            print(f"leaving: leadership stays here: {error}", flush=True)
+            print(f"leaving: could not transfer leadership: {error}", flush=True)
             continue
-        return "leaving: leadership was handed over"
-    return "leaving: nobody takes the leadership over"
+        return "leaving: transferred leadership"
+    return "leaving: no other node took over as leader"
 
 
 async def _status(core: Core, member: Member) -> Status | None:
@@ -207,10 +211,10 @@ async def _get_out(raft: Raft, peers: Peers) -> str:
                 request = pb.RemovalRequest(node_id=raft_id)
                 told = await peers.change(leader, "RequestRemoval", request, pb.RemovalResponse)
                 if told.removed:
-                    return "leaving: taken out"
+                    return "leaving: removed from the member list"
                 reason = told.reason
             else:
-                reason = "no leader answers"
+                reason = "no leader responded"
         except (RaftDown, NoPeer) as error:
             reason = str(error)
         if reason != said:

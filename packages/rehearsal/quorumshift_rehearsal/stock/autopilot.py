@@ -84,7 +84,7 @@ class AutopilotServer(StockServer):
             for suffrage, raft_id, host in _LISTED.findall(raft["latest_configuration"])
         ]
         if not members:
-            raise OSError("it has not joined")
+            raise OSError("the node has not joined the cluster")
         leaders = (one.raft_id for one in members if leads_at.startswith(f"{one.address}:"))
         return NodeView(
             said["member"]["Tags"]["id"], int(raft["term"]), next(leaders, None), members

@@ -55,7 +55,7 @@ def ask_json(
             raise OSError(f"HTTP {response.status}")
         return json.loads(response.read() or "null")
     except (http.client.HTTPException, ValueError) as error:
-        raise OSError(f"no usable answer: {error!r}") from None
+        raise OSError(f"invalid or missing response: {error!r}") from None
     finally:
         connection.close()
 

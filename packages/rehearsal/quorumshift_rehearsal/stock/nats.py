@@ -99,7 +99,7 @@ class Nats(StockServer):
         name = monitor(address, "/varz", seconds)["server_name"]
         meta = monitor(address, "/jsz", seconds).get("meta_cluster")
         if not meta:
-            raise OSError("its JetStream is off")
+            raise OSError("JetStream is not running")
         leader = meta.get("leader") or None
         names = [name, *(one["name"] for one in meta.get("replicas") or ())]
         members = [ListedMember(one, _host(one)) for one in names] if leader == name else []

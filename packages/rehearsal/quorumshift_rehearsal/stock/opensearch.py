@@ -145,7 +145,7 @@ class OpenSearch(StockServer):
         names = {one: nodes[one]["transport_address"].rpartition(":")[0] for one in nodes}
         own = next((one for one in names if names[one] == address), "")
         if own not in voting["last_committed_config"]:
-            raise OSError("it has not joined")
+            raise OSError("the node has not joined the cluster")
         self._known |= names
         members = [
             ListedMember(one, self._known.get(one, "")) for one in voting["last_committed_config"]

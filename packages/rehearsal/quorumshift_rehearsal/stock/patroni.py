@@ -142,7 +142,7 @@ class Patroni(StockServer):
         """See ``StockServer``. A node that has stopped is no longer listed, but still counts."""
         own = _api(address, "/patroni", seconds)
         if own["state"] != "running":
-            raise OSError("its PostgreSQL does not run")
+            raise OSError("PostgreSQL is not running")
         listed = _api(address, "/cluster", seconds)["members"]
         self._known |= {one["name"]: one["host"] for one in listed if "host" in one}
         leader = next((one["name"] for one in listed if one["role"] == "leader"), None)

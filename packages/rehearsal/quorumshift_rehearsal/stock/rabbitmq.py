@@ -146,7 +146,7 @@ class RabbitMq(StockServer):
             if address in cloud_map.read_hosts(hosts, [one.address]):
                 self._names[address] = one.raft_id
         if self._names.get(address) not in said.get("online", ()):
-            raise OSError("its replica does not run")
+            raise OSError("the node's replica is not running")
         leader = said["leader"] if said.get("leader") in said["online"] else None
         return NodeView(self._names[address], 0, leader, members)
 

@@ -142,7 +142,7 @@ class Vault(StockServer):
         leader = said["leader_cluster_address"].removeprefix("https://").rpartition(":")[0]
         members, applied = [], said.get("raft_applied_index", 0)
         if applied < self._due.setdefault(address, self._newest) and not said["is_self"]:
-            raise OSError("it has not caught up since its start")
+            raise OSError("the node has not caught up since it started")
         if said["is_self"]:
             self._newest = applied
             token = (folder / _ROOT_TOKEN).read_text()

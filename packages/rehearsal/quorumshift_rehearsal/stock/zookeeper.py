@@ -73,7 +73,7 @@ class ZooKeeper(StockServer):
         said = self.output(script, "version", **variables)
         if found := re.search(r"version (\d+\.\d+\.\d+)", said):
             return found[1]
-        raise CannotStart(f"`{script} version` names no version: {said.strip()[-200:]}")
+        raise CannotStart(f"`{script} version` did not print a version: {said.strip()[-200:]}")
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
         """See ``StockServer``."""

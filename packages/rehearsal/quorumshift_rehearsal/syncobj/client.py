@@ -30,9 +30,9 @@ class ContractGateway(Gateway):
         """The member list as this member has it; ``confirmed``: only a leader's, once committed."""
         told = await self._told(address, seconds)
         if confirmed and told["leader"] != told["id"]:
-            raise Declined(f"{address} does not lead")
+            raise Declined(f"{address} is not the leader")
         if confirmed and not told["membersCommitted"]:
-            raise Silent(f"the member list of {address} is not committed yet")
+            raise Silent(f"the member list on {address} is not committed yet")
         return Members(told["id"], told["term"], _members(told))
 
     async def _told(self, address: str, seconds: float) -> Any:

@@ -82,7 +82,7 @@ class RaftMember:
     def status(self) -> dict[str, Any]:
         """The answer to ``GET /raft/status``. Raises :class:`NotNow`."""
         if self._notes.get("cluster") is None:
-            raise NotNow("this node has not got the beginning of the log yet")
+            raise NotNow("this node has not received the start of the log yet")
         return {
             "id": self.address,
             "cluster": self._notes.get("cluster"),
@@ -128,7 +128,7 @@ async def _applied(command: Callable[..., object], *arguments: str) -> None:
     answers: asyncio.Queue[int] = asyncio.Queue()
     command(*arguments, callback=lambda _, reason: answers.put_nowait(reason))
     if (reason := await answers.get()) != FAIL_REASON.SUCCESS:
-        raise NotNow(f"PySyncObj answered FAIL_REASON {reason}")
+        raise NotNow(f"PySyncObj returned FAIL_REASON {reason}")
 
 
 def _peer(address: str) -> str:

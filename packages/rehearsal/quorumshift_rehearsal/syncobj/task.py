@@ -59,11 +59,11 @@ class Membership:
 
     async def restart_alone(self, raft_id: str) -> None:
         """Raises ``Conflict``."""
-        raise Conflict("this sample has no disk to start again from")
+        raise Conflict("this sample has no data on disk to recover from")
 
     async def restore(self, snapshot: AsyncIterator[bytes]) -> None:
         """Raises ``Conflict``."""
-        raise Conflict("this sample takes no snapshot")
+        raise Conflict("this sample doesn't support snapshots")
 
     async def live(self) -> None:
         """For ever."""
@@ -119,7 +119,7 @@ async def _serve(node: Node) -> None:
         relay = PeerRelay(node)
         await relay.start()
         endless.append(relay.follow)
-    print(f"version {node.version} listens on {node.address}", flush=True)
+    print(f"version {node.version} listening on {node.address}", flush=True)
     async with asyncio.TaskGroup() as group:
         parts = [group.create_task(part()) for part in endless]
         await asked_to_end.wait()
@@ -147,14 +147,19 @@ def application(current: Callable[[], RaftMember | None]) -> web.Application:
         async def handle(request: web.Request) -> web.Response:
             member = current()
             if call is not _status and not (member and member.leads):
-                return _no(HTTPStatus.MISDIRECTED_REQUEST, "this node does not lead")
+                return _no(HTTPStatus.MISDIRECTED_REQUEST, "this node is not the leader")
             if member is None:
-                return _no(HTTPStatus.SERVICE_UNAVAILABLE, "this node waits to be admitted")
+                return _no(
+                    HTTPStatus.SERVICE_UNAVAILABLE,
+                    "this node has not been added to the cluster yet",
+                )
             try:
                 async with asyncio.timeout(seconds):
                     return await call(member, request)
             except (NotNow, TimeoutError) as error:
-                return _no(HTTPStatus.SERVICE_UNAVAILABLE, str(error) or "it is not done yet")
+                return _no(
+                    HTTPStatus.SERVICE_UNAVAILABLE, str(error) or "the change is still in progress"
+                )
 
         return handle
 
@@ -180,7 +185,7 @@ async def _admit(member: RaftMember, request: web.Request) -> web.Response:
 
 async def _remove(member: RaftMember, request: web.Request) -> web.Response:
     if request.match_info["id"] == member.address:
-        return _no(HTTPStatus.CONFLICT, "PySyncObj does not remove its leader")
+        return _no(HTTPStatus.CONFLICT, "PySyncObj can't remove the leader")
     await member.change(request.match_info["id"], member=False)
     return web.Response(status=HTTPStatus.NO_CONTENT)
 
@@ -188,7 +193,7 @@ async def _remove(member: RaftMember, request: web.Request) -> web.Response:
 async def _transfer(member: RaftMember, request: web.Request) -> web.Response:
     heir = (await request.json())["id"]
     if heir not in member.members:
-        return _no(HTTPStatus.CONFLICT, "it is no voter")
+        return _no(HTTPStatus.CONFLICT, "the node is not a voter")
     await member.transfer(heir)
     return web.Response(status=HTTPStatus.NO_CONTENT)
 

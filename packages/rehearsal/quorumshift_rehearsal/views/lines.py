@@ -48,7 +48,7 @@ def line(event: Event) -> str | None:
 
 def load_figures(seen: LoadSnapshot) -> str:
     """The load so far."""
-    return f"{seen.total:,} requests, {seen.failed:,} failed, 99th percentile {seen.p99_ms:.1f} ms"
+    return f"{seen.total:,} requests, {seen.failed:,} failed, p99 {seen.p99_ms:.1f} ms"
 
 
 def player_figures(seen: PlayersSnapshot) -> str:

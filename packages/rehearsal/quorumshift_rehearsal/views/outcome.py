@@ -30,10 +30,10 @@ KINDLY = {
 """How an outcome reads."""
 COLUMNS, LINES = 80, 23
 """A standard terminal, without the line of the next prompt."""
-_DISPENSABLE = ("hooks", "took", "bake", "leader", "hot keys", "etcdctl", "players", "asked by")
+_DISPENSABLE = ("hooks", "took", "bake", "leader", "hot keys", "etcdctl", "players", "initiator")
 """The rows that give way to a long cause, in this order. Losses have their own row."""
 _TOO_BUSY_PERCENT = 80
-_NOT_OBSERVED = "not measured: the observer asks only etcd, and GET /raft/status"
+_NOT_OBSERVED = "not measured (requires etcd or GET /raft/status)"
 
 
 def as_json(result: Result) -> str:
@@ -57,30 +57,30 @@ def as_text(result: Result, *, debug: bool = False) -> str:
 
 
 def _rows(result: Result) -> list[tuple[str, str]]:
-    requests, quorum = result.requests, result.quorum
+    requests = result.requests
     rate = f" ({result.rate}/s)" if result.rate else ""
     return [
         ("ran", result.program),
-        ("asked by", result.initiator if result.initiator != INITIATOR else ""),
-        ("took", f"{result.duration.seconds:.1f} s, and {result.api_calls:,} calls of AWS"),
+        ("initiator", result.initiator if result.initiator != INITIATOR else ""),
+        ("took", f"{result.duration.seconds:.1f} s, with {result.api_calls:,} AWS API calls"),
         ("bake", str(result.bake or "")),
         ("logs", result.logs),
         ("report", result.report),
         ("hooks", _hooks(result.hooks)),
         (
             "requests",
-            f"{requests.total:,} sent{rate}, {requests.failed:,} failed; "
-            f"median {requests.p50_ms:.1f} ms, 99 % in {requests.p99_ms:.1f} ms",
+            f"{requests.total:,} sent{rate}, {requests.failed:,} failed; median "
+            f"{requests.p50_ms:.1f} ms, p99 {requests.p99_ms:.1f} ms",
         ),
         ("writes", _writes(result.writes)),
         ("hot keys", _overwrites(result.overwrites) if result.overwrites else ""),
         ("etcdctl", _grpc(result.grpc) if result.grpc else ""),
         ("players", players(result.players) if result.players else ""),
-        ("quorum", f"{without_quorum(quorum)} without it" if quorum.measured else _NOT_OBSERVED),
+        ("quorum", _quorum(result.quorum)),
         ("leader", _leader(result.leader)),
         *(_between(result.between) if result.between else ()),
         ("fault", result.fault or ""),
-        ("serves", f"version {result.version_served}"),
+        ("serving", f"version {result.version_served}"),
         ("machine", _too_busy(result)),
         ("cause", result.cause),
         ("LOST", "; ".join(result.losses)),
@@ -104,7 +104,7 @@ def _details(result: Result) -> list[str]:
 
 def _writes(writes: Writes) -> str:
     if not writes.measured:
-        return "not measured: the load only asks your program for service.trial_path"
+        return "not measured (the load generator only requests service.trial_path)"
     return (
         f"{writes.acknowledged:,} acknowledged, {writes.failed:,} failed, {lost(writes)} lost; "
         f"longest stall {writes.longest_stall_ms:.0f} ms"
@@ -120,18 +120,25 @@ def _overwrites(seen: Overwrites) -> str:
 
 def _grpc(seen: GrpcClient) -> str:
     return (
-        f"{seen.acknowledged:,} writes over gRPC acknowledged, {seen.failed:,} failed, "
-        f"{seen.lost:,} lost; its watch missed {seen.events_lost:,}; its lease "
-        f"{'was kept' if seen.lease_kept else 'EXPIRED'}"
+        f"{seen.acknowledged:,} gRPC writes acknowledged, {seen.failed:,} failed, {seen.lost:,} "
+        f"lost; {seen.events_lost:,} watch events missed; lease "
+        f"{'kept' if seen.lease_kept else 'EXPIRED'}"
     )
+
+
+def _quorum(quorum: Quorum) -> str:
+    if not quorum.measured:
+        return _NOT_OBSERVED
+    was_lost = quorum.lost_seconds or quorum.lost_at_end
+    return f"lost for {without_quorum(quorum)}" if was_lost else "never lost"
 
 
 def _leader(leader: Leader) -> str:
     if not leader.measured:
         return _NOT_OBSERVED
     return (
-        f"{leader.changes} change{'' if leader.changes == 1 else 's'}; "
-        f"longest gap {leader.longest_gap_seconds:.2f} s, {leader.lost_seconds:.2f} s in all"
+        f"{leader.changes} change{'' if leader.changes == 1 else 's'}; {leader.lost_seconds:.2f} "
+        f"s without a leader (longest gap {leader.longest_gap_seconds:.2f} s)"
     )
 
 
@@ -143,22 +150,22 @@ def _too_busy(result: Result) -> str:
     rate = max(1, result.rate // 4) if result.rate else 50
     less = f"--rate {rate}{' --players 30' if result.players else ''}"
     return (
-        f"its processors were {result.busy_percent} % busy. Healthy nodes may then answer too "
-        f"late. If that is the cause, end other work, or try less load, such as {less}"
+        f"CPU usage was {result.busy_percent}%, which can make healthy nodes time out. Stop other "
+        f"programs, or reduce the load, for example with {less}"
     )
 
 
 def _between(found: Between) -> list[tuple[str, str]]:
     left, settled = found.vote_left_seconds, found.settled_seconds
     took = [
-        f"the last vote left after {left:.1f} s" if left is not None else "",
-        f"the expected end came after {settled:.1f} s" if settled is not None else "",
+        f"last voter removal after {left:.1f} s" if left is not None else "",
+        f"settled after {settled:.1f} s" if settled is not None else "",
     ]
     return [
-        ("happened", found.scenario),
+        ("scenario", found.scenario),
         ("voters", f"{found.voters_before} before, {found.voters_after} after"),
         ("locks", f"{found.locks}"),
-        ("votes", "; ".join(filter(None, took))),
+        ("timing", "; ".join(filter(None, took))),
     ]
 
 
@@ -172,17 +179,16 @@ def players(found: PlayersFound) -> str:
     told = found.reconnects - found.broken
     missing = _lost(found.commands_lost, found.commands_unreadable)
     return (
-        f"{found.connected:,} connected; {told:,} changed over when their node told them, "
-        f"{found.broken:,} because their connection broke; longest gap "
-        f"{found.longest_gap_seconds:.2f} s; {found.commands_acknowledged:,} commands "
-        f"acknowledged, {found.commands_refused:,} refused, "
-        f"{found.commands_unanswered:,} unanswered, {missing} lost"
+        f"{found.connected:,} connected; {told:,} reconnected gracefully, {found.broken:,} after "
+        f"a dropped connection; longest gap {found.longest_gap_seconds:.2f} s; "
+        f"{found.commands_acknowledged:,} commands acknowledged, {found.commands_refused:,} "
+        f"rejected, {found.commands_unanswered:,} unanswered, {missing} lost"
     )
 
 
 def without_quorum(quorum: Quorum) -> str:
     """How long there was none, and whether that has ended."""
-    return f"{quorum.lost_seconds:.1f} s{', to the end' if quorum.lost_at_end else ''}"
+    return f"{quorum.lost_seconds:.1f} s{', not regained' if quorum.lost_at_end else ''}"
 
 
 def _lost(known: int, unreadable: int) -> str:

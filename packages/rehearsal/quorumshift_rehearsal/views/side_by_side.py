@@ -14,25 +14,25 @@ from quorumshift_rehearsal.views.outcome import COLUMNS, KINDLY, lost, without_q
 HEAD = 26
 COLUMN = 24
 ROWS: tuple[tuple[str, Callable[[Result], str]], ...] = (
-    ("serves", lambda result: f"version {result.version_served}"),
+    ("serving", lambda result: f"version {result.version_served}"),
     ("requests sent", lambda result: f"{result.requests.total:,}"),
     ("requests failed", lambda result: f"{result.requests.failed:,}"),
-    ("99th percentile", lambda result: f"{result.requests.p99_ms:,.1f} ms"),
+    ("p99 latency", lambda result: f"{result.requests.p99_ms:,.1f} ms"),
     ("writes acknowledged", lambda result: f"{result.writes.acknowledged:,}"),
     ("writes failed", lambda result: f"{result.writes.failed:,}"),
     ("acknowledged, then lost", lambda result: lost(result.writes)),
     ("acknowledged, unreadable", lambda result: f"{result.writes.unreadable:,}"),
-    ("longest stall of a write", lambda result: f"{result.writes.longest_stall_ms:,.0f} ms"),
-    ("without a quorum", lambda result: without_quorum(result.quorum)),
-    ("without a leader", lambda result: f"{result.leader.lost_seconds:.1f} s"),
+    ("longest write stall", lambda result: f"{result.writes.longest_stall_ms:,.0f} ms"),
+    ("time without quorum", lambda result: without_quorum(result.quorum)),
+    ("time without a leader", lambda result: f"{result.leader.lost_seconds:.1f} s"),
 )
 """What is compared: the name of a row, and what stands in it."""
 OF_PLAYERS: tuple[tuple[str, Callable[[PlayersFound], str]], ...] = (
     ("players connected", lambda players: f"{players.connected:,}"),
-    ("connections broken", lambda players: f"{players.broken:,}"),
-    ("longest gap of a player", lambda players: f"{players.longest_gap_seconds:.2f} s"),
+    ("connections dropped", lambda players: f"{players.broken:,}"),
+    ("longest disconnection", lambda players: f"{players.longest_gap_seconds:.2f} s"),
     ("commands acknowledged", lambda players: f"{players.commands_acknowledged:,}"),
-    ("commands not answered", lambda players: f"{players.commands_unanswered:,}"),
+    ("commands unanswered", lambda players: f"{players.commands_unanswered:,}"),
 )
 """The same, where the service has players."""
 
@@ -48,7 +48,7 @@ def as_text(results: Mapping[str, Result]) -> str:
     lines = []
     for name, result in results.items():
         lines += folded(f"{name} ran ", result.program, COLUMNS)
-    lines += [f"logs of {name}: {result.logs}" for name, result in results.items()]
+    lines += [f"{name} logs: {result.logs}" for name, result in results.items()]
     lines += ["", _row("", results)]
     lines += [_row(name, [show(result) for result in results.values()]) for name, show in ROWS]
     players = [result.players for result in results.values() if result.players]
@@ -58,11 +58,11 @@ def as_text(results: Mapping[str, Result]) -> str:
     for name, result in results.items():
         lines += folded(f"{name}: ", result.cause, COLUMNS)
         if result.quorum.lost_at_end:
-            lines.append(f"{name}: no quorum answers; nothing can be read or written any more")
+            lines.append(f"{name}: the cluster never regained quorum, so all reads and writes fail")
         elif name == BASELINE.name and not (result.writes.lost or result.writes.unreadable):
             gone = result.quorum.lost_seconds
-            how = f"its quorum came back after {gone:.1f} s" if gone else "it kept its quorum"
-            lines.append(f"{name}: the cluster survived: {how}")
+            how = f"regained quorum after {gone:.1f} s" if gone else "never lost quorum"
+            lines.append(f"{name}: the cluster survived and {how}")
     return "\n".join(lines)
 
 

@@ -86,7 +86,7 @@ class Terminal(View):
             table.add_row(
                 Text(member.address, style=style),
                 Text(standing, style=style),
-                Text("does not answer" if missing else "", style="red"),
+                Text("not responding" if missing else "", style="red"),
             )
         return table
 
@@ -98,7 +98,7 @@ class Terminal(View):
             ("load      ", "bold"),
             f"{seen.total:,} requests, ",
             (f"{seen.failed:,} failed", "red bold" if seen.failed else "green"),
-            f", median {seen.p50_ms:.1f} ms, 99th percentile {seen.p99_ms:.1f} ms",
+            f", median {seen.p50_ms:.1f} ms, p99 {seen.p99_ms:.1f} ms",
         )
 
     def _players(self) -> list[RenderableType]:

@@ -42,9 +42,9 @@ class Page(View):
         )
         self._arn = ""
         self._seen = self._second = 0
-        self._page = LivePage(lambda action: f"a rehearsal takes no {action}")
+        self._page = LivePage(lambda action: f"{action} is not available in a rehearsal")
         self._changed, self._closed = threading.Event(), False
-        print(f"the page, for this machine alone: {self._page.url}", file=stream, flush=True)
+        print(f"live page (local access only): {self._page.url}", file=stream, flush=True)
         self._page.tell({"began": time.time(), "title": "Rehearsal"})
         world.events.listen(self._hear)
         self._thread = threading.Thread(target=self._follow, name="page", daemon=True)
