@@ -81,7 +81,7 @@ class ControlPort:
         except Conflict as error:
             status, body = 409, {"error": str(error)}
         except (ValueError, LookupError, TypeError, RecursionError, wire.Malformed) as error:
-            status, body = 400, {"error": f"the body does not fit {path}: {error!r}"}
+            status, body = 400, {"error": f"invalid request body for {path}: {error!r}"}
         client.respond_json(status, body)
         await writer.drain()
 
@@ -113,12 +113,12 @@ class ControlPort:
             if record.cluster not in self._passed_over:
                 self._passed_over.add(record.cluster)
                 log.warning(
-                    "the cluster was bootstrapped without this task, which starts no other one. "
-                    "If no member is left, run `quorumshift recover`"
+                    "the cluster was bootstrapped without this task, so this task will not start "
+                    "a new cluster. If no members are left, run `quorumshift recover`"
                 )
             raise Conflict("this task is not one of the bootstrap nodes")
         if self._member.has_data:
-            raise Conflict("this task has the data of a member")
+            raise Conflict("this task already has cluster data")
         self._accepted.add(record.cluster)
         self._member.bootstrap(record)
 
@@ -129,5 +129,5 @@ def _record(asked: Any) -> Bootstrap:
     record = Bootstrap(asked["cluster"], {one["address"]: one["node"] for one in asked["nodes"]})
     for word in (record.cluster, *record.nodes, *record.nodes.values()):
         if not re.fullmatch(r"[A-Za-z0-9.-]+", word):
-            raise ValueError(f"{word!r} is no token, address or id")
+            raise ValueError(f"{word!r} is not a valid token, address or ID")
     return record

@@ -20,7 +20,7 @@ def main(server: str, module: str, arguments: Sequence[str]) -> int | str:
             # Imported only now, because a health check must start fast.
             return import_module(module).launch(options, HEALTH_SOCKET)
     return (
-        f"usage: quorumshift-launcher {server} [OPTION OF {server.upper()}...] | "
+        f"usage: quorumshift-launcher {server} [{server.upper()}_OPTION...] | "
         "quorumshift-launcher health"
     )
 
@@ -34,5 +34,5 @@ def _health() -> int | str:
             connection.connect(HEALTH_SOCKET)
             connection.recv(1)
         except OSError as error:
-            return f"the launcher does not answer on {HEALTH_SOCKET}: {error}"
+            return f"the launcher did not respond on {HEALTH_SOCKET}: {error}"
     return 0

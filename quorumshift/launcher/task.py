@@ -61,13 +61,18 @@ def read_task(environment: Mapping[str, str] = os.environ) -> Task:
 
     def text(name: str, key: str) -> str:
         if not environment.get(name):
-            raise LaunchError(f"the variable {name} is missing; the stack sets it with {key}")
+            raise LaunchError(
+                f"environment variable {name} is not set. The stack sets it when {key} is "
+                "configured"
+            )
         return environment[name]
 
     def number(name: str) -> int:
         value = text(name, "[raft] bootstrap_port")
         if not value.isdecimal() or int(value) > 65535:
-            raise LaunchError(f"the variable {name} must be 0 to 65535, not {value!r}")
+            raise LaunchError(
+                f"environment variable {name} must be a number from 0 to 65535, not {value!r}"
+            )
         return int(value)
 
     return Task(
@@ -84,8 +89,8 @@ def read_task(environment: Mapping[str, str] = os.environ) -> Task:
 def _own_address(environment: Mapping[str, str]) -> str:
     if not (url := environment.get(_METADATA)):
         raise LaunchError(
-            f"the variable {_METADATA} is missing: this is no task of ECS. To try it on this "
-            "machine, run `quorumshift rehearse`"
+            f"environment variable {_METADATA} is not set, so this is not an ECS task. To try the "
+            "launcher locally, run `quorumshift rehearse`"
         )
     parts = urlsplit(url)
     connection = http.client.HTTPConnection(parts.netloc, timeout=_METADATA_SECONDS)
@@ -94,8 +99,8 @@ def _own_address(environment: Mapping[str, str]) -> str:
         return str(json.load(connection.getresponse())["Networks"][0]["IPv4Addresses"][0])
     except (OSError, http.client.HTTPException, ValueError, LookupError, TypeError) as error:
         raise LaunchError(
-            f"the task metadata endpoint gives no IPv4 address ({error!r}); the task needs the "
-            "network mode awsvpc"
+            f"the task metadata endpoint did not return an IPv4 address ({error!r}). The task "
+            "must use the awsvpc network mode"
         ) from None
     finally:
         connection.close()
@@ -109,8 +114,8 @@ def check_ports(address: str, ports: Mapping[str, int]) -> None:
             socket.create_server((address, port)).close()
         except OSError as error:
             raise LaunchError(
-                f"cannot listen on {address}:{port} ({key}): {os.strerror(error.errno or 0)}; "
-                "stop what uses this port, or choose another one"
+                f"cannot listen on {address}:{port} ({key}): {os.strerror(error.errno or 0)}. "
+                "Stop the process that is using this port, or choose another port"
             ) from None
 
 
@@ -144,8 +149,8 @@ async def spawn(command: Sequence[str], **streams: Any) -> asyncio.subprocess.Pr
     except OSError as error:
         where = shutil.which(command[0], os.F_OK) or command[0]
         raise LaunchError(
-            f"cannot run {where}: {error.strerror}; the image needs it on its PATH, executable "
-            "and built for the task's architecture"
+            f"cannot run {where}: {error.strerror}. The program must be on the image's PATH, "
+            "executable, and built for the task's architecture"
         ) from None
 
 
@@ -157,7 +162,7 @@ async def output(*command: str) -> str:
     tool = await spawn(command, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT)
     printed = (await tool.communicate())[0].decode(errors="replace").strip()
     if tool.returncode:
-        last = printed.rpartition("\n")[2] or "it printed nothing"
+        last = printed.rpartition("\n")[2] or "no output"
         raise LaunchError(f"`{' '.join(command[:2])}` {ending(tool.returncode)}: {last}")
     return printed
 
@@ -175,7 +180,7 @@ async def stop(process: asyncio.subprocess.Process, seconds: float) -> None:
 
 def ending(code: int) -> str:
     """How a process ended, for a message."""
-    return f"was ended by signal {-code}" if code < 0 else f"exited with code {code}"
+    return f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
 
 
 # A certificate for this task, issued at its start.
@@ -214,7 +219,7 @@ async def issue(task: Task, environment: Mapping[str, str] = os.environ) -> Cert
     if len(missing) == 2:
         return None
     if missing:
-        raise LaunchError(f"TLS needs both {CA} and {CA_KEY}; {missing[0]} is missing")
+        raise LaunchError(f"TLS requires both {CA} and {CA_KEY}, but {missing[0]} is not set")
     folder = task.directory / "tls"
     folder.mkdir(mode=0o700, exist_ok=True)
     made = Certificate(folder / "ca.pem", folder / "task.pem", folder / "task.key")
@@ -235,8 +240,8 @@ async def issue(task: Task, environment: Mapping[str, str] = os.environ) -> Cert
         )
     except LaunchError as error:
         raise LaunchError(
-            f"cannot issue a certificate: {error}. {CA} and {CA_KEY} must be an authority's "
-            "certificate and its unencrypted key, in PEM"
+            f"cannot issue a certificate: {error}. {CA} and {CA_KEY} must contain a CA "
+            "certificate and its unencrypted key, in PEM format"
         ) from None
     finally:
         signer.unlink()

@@ -90,7 +90,7 @@ class _Connection:
         async for piece in self.pieces():
             body += piece
             if len(body) > limit:
-                raise Malformed(f"the body has more than {limit:,} bytes")
+                raise Malformed(f"the body exceeds {limit:,} bytes")
         return bytes(body)
 
     async def _receive(self) -> Any:

@@ -25,8 +25,8 @@ from quorumshift.servers.statuses import (
     voters_of,
 )
 
-LOOK_AGAIN = "Look again, then repeat the step"
-READ_THE_LOG = "Read that node's log, then plan anew"
+LOOK_AGAIN = "Check the cluster's status and retry"
+READ_THE_LOG = "Check that node's log before trying again"
 _FAILED = 500
 """From this HTTP status on, a node may have begun the change before it failed."""
 
@@ -99,9 +99,9 @@ class Changes(ABC):
                     continue
                 if self._is_done(change, address, response):
                     return
-                seen.append(f"{address} answered {response}")
+                seen.append(f"{address} returned {response}")
                 unclear = unclear or response.ok or response.status >= _FAILED
-            tried = "; ".join(seen) or "no address to ask"
+            tried = "; ".join(seen) or "no node addresses are known"
             raise Transient(f"Cannot {change.what}: {tried}. {LOOK_AGAIN}")
         except QuorumshiftError:
             if not (unclear and change.done(self.observe(observe_at or via))):
@@ -116,7 +116,7 @@ class Changes(ABC):
         leader = leader_of(view)
         if leader == raft_id:
             return
-        what = f"move leadership to member {raft_id}"
+        what = f"transfer leadership to member {raft_id}"
         _, leads_at = find(leader, view)
         if not leads_at:
             raise Transient(f"Cannot {what}: {no_leader(view)} {LOOK_AGAIN}")
@@ -132,7 +132,7 @@ def stalls(what: str, why: str) -> str:
     """Return why leadership is not moved to an unreachable node. ``what``: the change, as a verb;
     ``why``: what came instead of a response."""
     return (
-        f"Cannot {what}: {why}. A leader that does not answer would stop all writes; wait for the "
+        f"Cannot {what}: {why}. An unreachable leader would block all writes, so wait for the "
         "node or choose another one"
     )
 
@@ -140,7 +140,7 @@ def stalls(what: str, why: str) -> str:
 def no_leader(view: RaftView) -> str:
     """Return why no leader can be reached."""
     _, address = find(leader_of(view), view)
-    reason = f"{address} leads and does not answer." if address else "No member leads."
+    reason = f"The leader {address} did not respond." if address else "The cluster has no leader."
     return " ".join(view.unknown) or reason
 
 
@@ -151,8 +151,12 @@ def refuse_if_leader(what: str, raft_id: str, view: RaftView) -> None:
         return
     report, _ = find(raft_id, view)
     if report and report.leader == raft_id:
-        raise ChangeRefused(f"Cannot {what}: it leads. Look again, then plan anew")
-    raise Transient(f"Cannot {what}: the others still follow it. {LOOK_AGAIN}")
+        raise ChangeRefused(
+            f"Cannot {what}: that member is now the leader. Check the cluster's status first"
+        )
+    raise Transient(
+        f"Cannot {what}: the other members still report it as their leader. {LOOK_AGAIN}"
+    )
 
 
 def shows(done: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:

@@ -23,7 +23,7 @@ def pick(key: str, text: str, answer: Any) -> Any:
         if isinstance(answer, list):
             answer = {str(at): one for at, one in enumerate(answer)}
         if not isinstance(answer, dict) or step not in answer:
-            raise ValueError(f"{key} is {text!r}, and the answer has no {step!r}")
+            raise ValueError(f"the response has no {step!r} field ({key} is {text!r})")
         answer = answer[step]
     return answer
 

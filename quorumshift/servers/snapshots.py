@@ -20,8 +20,8 @@ def failures(address: str, seconds: float) -> Iterator[None]:
         yield
     except TimedOut:
         raise SnapshotFailed(
-            f"no snapshot was saved: {address} had not sent all its data after {seconds:.0f} s. "
-            "Set raft.snapshot_days to 0, and save the data in another way"
+            f"no snapshot was saved: the download from {address} timed out after {seconds:.0f} s. "
+            "Set raft.snapshot_days to 0, and use another backup method"
         ) from None
     except (CallFailed, zlib.error) as error:
         raise Transient(f"no snapshot was saved: {address}: {error}; try again") from None

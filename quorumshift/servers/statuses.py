@@ -50,7 +50,7 @@ def find(raft_id: str | None, view: RaftView) -> tuple[Report | None, str]:
 def own_list(address: str, because: str) -> str:
     """Return the warning about a member list that only one node reported."""
     return (
-        f"The member list is what {address} knows, and may be out of date: no quorum confirmed it "
+        f"The member list from {address} may be out of date, because a quorum did not confirm it "
         f"({because})."
     )
 
@@ -128,14 +128,14 @@ def unasked(addresses: Sequence[str], refresh: Callable[[float], None]) -> RaftV
     """Return the view if no node can be queried; ``None``: they can. ``refresh``: gets the
     credentials for so many seconds, as :meth:`~quorumshift.adapters.access.Access.refresh` does."""
     if not addresses:
-        return RaftView((), Membership.UNKNOWN, {}, ("No address to ask.",))
+        return RaftView((), Membership.UNKNOWN, {}, ("There are no node addresses to query.",))
     try:
         refresh(_OBSERVATION_SECONDS)
     except Transient as error:
-        return RaftView((), Membership.UNKNOWN, {}, (f"No node was asked: {error}.",))
+        return RaftView((), Membership.UNKNOWN, {}, (f"Could not query the nodes: {error}.",))
     except MissingResource as error:
         limits = (f"{error}.",)
-        return RaftView((), Membership.UNKNOWN, {}, ("No node was asked.",), limits)
+        return RaftView((), Membership.UNKNOWN, {}, ("Could not query the nodes.",), limits)
     return None
 
 
@@ -145,9 +145,9 @@ def unconfirmed(
     """Return the view if no quorum confirmed a member list: the list of the most up-to-date node,
     or none. ``unreachable``: why each of the other nodes does not count."""
     own = [(one.report.applied_index, one.report.term, one) for one in statuses if one.members]
-    because = "; ".join(unreachable) or "every node answered its status"
+    because = "; ".join(unreachable) or "all nodes responded to the status request"
     if not own:
-        text = f"No voter told the member list ({because})."
+        text = f"No voter returned the member list ({because})."
         return RaftView((), Membership.UNKNOWN, reports(statuses), (text,), unsupported)
     freshest = max(own, key=lambda entry: entry[:2])[2]
     members, warnings = with_addresses(freshest.members or (), statuses)
@@ -170,8 +170,8 @@ def self_bootstrapped(statuses: Sequence[NodeStatus], hint: str = "") -> dict[st
     others = [one for one in statuses if one not in alone]
     if len(others) < 2 or len({one.cluster for one in others}) != 1:
         return {}
-    advice = f"stop it, and have it join the service's cluster{hint}"
-    text = f"started a cluster of its own instead of joining ({advice})"
+    advice = f"stop the node, and make it join the service's cluster{hint}"
+    text = f"formed a separate cluster ({advice})"
     return {one.address: text for one in alone}
 
 
@@ -182,8 +182,8 @@ def several_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
         by_cluster.setdefault(one.cluster, []).append(one.address)
     sides = " and ".join(f"{', '.join(at)} (cluster {name})" for name, at in by_cluster.items())
     return (
-        f"These belong to different Raft clusters: {sides}. A node started a cluster of its own "
-        f"instead of joining: stop it, and have it join{hint}."
+        f"The nodes are in different Raft clusters: {sides}. Stop the node that formed a separate "
+        f"cluster, and make it join the existing one{hint}."
     )
 
 
@@ -191,13 +191,13 @@ def tls_troubles(unreachable: Sequence[NoStatus]) -> Iterator[str]:
     """Yield a sentence, with its remedy, for each TLS problem that makes nodes unreachable."""
     if secure := [one.tls_at for one in unreachable if one.tls_at]:
         yield (
-            f"{', '.join(secure)} only speaks TLS, and was asked in plain HTTP. Set raft.tls to "
-            '"verify-full", and name a secret with the authority (ca) that signs the nodes\' '
-            "certificates in raft.secret."
+            f"TLS is required by {', '.join(secure)}, but quorumshift connected without it. Set "
+            'raft.tls to "verify-full", and set raft.secret to a secret whose "ca" key contains '
+            "the nodes' CA certificate."
         )
     if untrusted := [one for one in unreachable if one.untrusted]:
         yield (
-            f"{untrusted[0].why}. The key ca in the nodes' secret (raft.secret) must hold the "
-            "authority that signs the nodes' certificates, and these must name the node's address, "
-            "or what raft.tls_name says."
+            f'{untrusted[0].why}. The "ca" key in raft.secret must contain the CA that signed the '
+            "nodes' certificates, and each certificate must match the node's address or "
+            "raft.tls_name."
         )

@@ -80,19 +80,21 @@ class AutopilotKind(ServerKind):
     @property
     def own_keys(self) -> OwnKeys:
         exclusive = {
-            "raft.without": "the capabilities of the other server kinds are known",
-            "raft.snapshot_days": "this server kind has no call for a snapshot",
-            "raft.tls": "this server kind connects without TLS",
-            "raft.secret": "this server kind takes no credentials",
+            "raft.without": "the other dialects have fixed capabilities",
+            "raft.snapshot_days": "this dialect does not support snapshots",
+            "raft.tls": "this dialect does not support TLS",
+            "raft.secret": "this dialect does not use credentials",
         }
         return OwnKeys(exclusive=exclusive, defaults=self.defaults, check=self._check)
 
     def _check(self, configuration: Configuration, origin: Origin) -> None:
         raft = configuration.raft
         if raft.voters != "all":
-            origin.refuse("raft.voters", f'must be "all": every server of {self.title} gets a vote')
+            origin.refuse(
+                "raft.voters", f'must be "all", because every {self.title} server is a voter'
+            )
         if LEARNERS in raft.without:
-            origin.refuse("raft.without", f'can only have "{TRANSFER}" with {self.title}')
+            origin.refuse("raft.without", f'can only contain "{TRANSFER}" for {self.title}')
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         from quorumshift.servers.autopilot.control import AutopilotRaft

@@ -38,7 +38,7 @@ from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, stalls
 from quorumshift.servers.snapshots import PIECE, failures
 from quorumshift.servers.statuses import NoStatus, find
 
-_TOKEN = "put a management token into the nodes' secret (raft.secret)"
+_TOKEN = "store a management token in raft.secret"
 _CHANGE_SECONDS = 5.0
 
 
@@ -77,7 +77,7 @@ class AutopilotRaft:
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Have the leader join this server, as its own ``retry_join`` may do too. ``Transient``
         until it is listed."""
-        what = f"admit {address}"
+        what = f"add {address} to the cluster"
 
         def listed(now: Poll) -> bool:
             # A member at its address may be an earlier task's, which the leader then replaces.
@@ -88,7 +88,7 @@ class AutopilotRaft:
         if listed(poll):
             return
         if foreign := poll.view.other_cluster.get(address):
-            raise ChangeRefused(f"Cannot {what}: it {foreign}")
+            raise ChangeRefused(f"Cannot {what}: the node {foreign}")
         # With ACLs, a Consul server answers no status before it has joined.
         own = (one.gossip for one in poll.agents if one.address == address)
         usual = f"{url_host(endpoint(address)[0])}:{endpoint(leader.gossip)[1]}"
@@ -103,16 +103,16 @@ class AutopilotRaft:
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Move leadership to this voter, and check that it leads."""
-        what = f"move leadership to member {raft_id}"
+        what = f"transfer leadership to member {raft_id}"
         poll, leader = self._confirmed(what, via)
         if leader.report.raft_id == raft_id:
             return
         _require_vote(what, raft_id, leader)
         report, address = find(raft_id, poll.view)
         if report is None:
-            raise Transient(stalls(what, f"{address} does not answer"))
+            raise Transient(stalls(what, f"{address} did not respond"))
         if not self.dialect.leadership_transfer:
-            raise ChangeRefused(f'Cannot {what}: raft.without has "transfer"')
+            raise ChangeRefused(f'Cannot {what}: raft.without includes "transfer"')
         method, path = self._kind.transfer
 
         def leads(now: Poll) -> bool:
@@ -128,13 +128,15 @@ class AutopilotRaft:
         if raft_id not in leader.ids:
             return
         if raft_id == leader.report.raft_id:
-            raise ChangeRefused(f"Cannot {what}: it leads. Look again, then plan anew")
+            raise ChangeRefused(
+                f"Cannot {what}: that member is now the leader. Check the cluster's status first"
+            )
         answering = {one.report.raft_id: one.address for one in poll.agents}
         voters = leader.ids - leader.non_voters - {raft_id}
         if (left := len(voters & answering.keys())) < quorum(len(voters)):
             raise Transient(
-                f"Cannot {what}: only {left} of the other {len(voters)} voters answer, which is no "
-                "quorum. Bring them back, or remove them first"
+                f"Cannot {what}: only {left} of the other {len(voters)} voters responded, which "
+                "is not a quorum. Recover or remove the unreachable voters first"
             )
         if self._kind.leave and raft_id in answering:
             with contextlib.suppress(CallFailed):  # the removal below does not depend on it
@@ -170,7 +172,7 @@ class AutopilotRaft:
         try:
             response = self._agents.call(leader.address, *request, _CHANGE_SECONDS)
             remedy = restriction(response)
-            seen = f"{leader.address} answered {response}" + (remedy and f"; {remedy}")
+            seen = f"{leader.address} returned {response}" + (remedy and f"; {remedy}")
             refused = HTTPStatus.BAD_REQUEST <= response.status < HTTPStatus.TOO_MANY_REQUESTS
         except CallFailed as error:
             seen = f"{leader.address}: {error}"
@@ -178,14 +180,17 @@ class AutopilotRaft:
             return
         if refused:
             raise ChangeRefused(f"Cannot {what}: {seen}. {READ_THE_LOG}")
-        raise Transient(f"Cannot {what} yet: {seen}, and no confirmed list shows it. {LOOK_AGAIN}")
+        raise Transient(
+            f"Cannot {what} yet: {seen}, and the change is not confirmed in the member list. "
+            f"{LOOK_AGAIN}"
+        )
 
 
 def _require_vote(what: str, raft_id: str, leader: Agent) -> None:
     if raft_id not in leader.ids:
-        raise ChangeRefused(f"Cannot {what}: there is no such member. Look again, then plan anew")
+        raise ChangeRefused(f"Cannot {what}: member not found. Check the current member list")
     if raft_id in leader.non_voters:
-        raise Transient(f"Cannot {what}: it {NO_VOTE}. {LOOK_AGAIN}")
+        raise Transient(f"Cannot {what}: the member {NO_VOTE}. {LOOK_AGAIN}")
 
 
 class AutopilotSnapshots:
@@ -209,13 +214,13 @@ class AutopilotSnapshots:
                 text = reply.read(LONGEST_TEXT).decode(errors="replace")
                 remedy = restriction(http.JsonResponse(reply.status, {"error": text})) or _TOKEN
                 raise SnapshotFailed(
-                    f"no snapshot was saved: {address} refused it; {remedy}, or set "
-                    "raft.snapshot_days to 0"
+                    f"no snapshot was saved: {address} denied the request. Either {remedy}, or "
+                    "set raft.snapshot_days to 0"
                 )
             if reply.status != HTTPStatus.OK:
-                raise NoReply(f"it answered with HTTP {reply.status}")
+                raise NoReply(f"the server returned HTTP {reply.status}")
             while piece := reply.read(PIECE):
                 archive.decompress(piece)
                 yield piece
         if not archive.eof:
-            raise NoReply("the archive ended early")
+            raise NoReply("the archive is truncated")

@@ -35,7 +35,7 @@ MOST_BYTES = 8 << 20
 _SECONDS = 3.0
 _PAUSE_SECONDS = 0.3
 """Between the two reads. A follower learns of a commit within 100 ms (hashicorp/raft)."""
-_REMEDY = "Replace that server first, with an empty disk, while another one leads."
+_REMEDY = "Make sure that server is not the leader, then replace it first, using an empty disk."
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,13 +71,13 @@ class Listings:
         except (Transient, MissingResource) as error:
             return copies.cannot_tell_now(str(error))
         if not addresses:
-            return copies.cannot_tell_now("No server answers")
+            return copies.cannot_tell_now("No server responded")
         readings, skipped = [], []
         for table in self._kind.tables:
             rounds = [self._round(table, addresses)]
             answers = list(rounds[0].values())
             if why := self._why_never(answers):
-                skipped.append(f"for {table.name}, each server {why}")
+                skipped.append(f"when asked for {table.name}, every server {why}")
                 continue
             if len({one.entries if isinstance(one, Listing) else None for one in answers}) > 1:
                 time.sleep(_PAUSE_SECONDS)
@@ -94,7 +94,7 @@ class Listings:
             return refusals[0]
         empty = all(isinstance(one, Listing) and not one.entries for one in answers)
         hidden = empty and self._kind.filters_listings and self._access.known.token
-        return "lists nothing that our token may read" if hidden else ""
+        return "returned no entries that the ACL token can read" if hidden else ""
 
     def _round(self, table: Table, addresses: Sequence[str]) -> Round:
         answers = in_parallel(lambda address: self._read(table, address), addresses)
@@ -106,17 +106,17 @@ class Listings:
             with http.request(address, self._port, *request) as response:
                 status, index = response.status, response.getheader(f"X-{self._kind.title}-Index")
                 if status == HTTPStatus.FORBIDDEN:
-                    return Unread("refuses us the listing", for_good=True)
+                    return Unread("denied access", for_good=True)
                 if index is None or status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
-                    return Unread(f"answered with HTTP {status}")
+                    return Unread(f"returned HTTP {status}")
                 if len(text := response.read(MOST_BYTES + 1)) > MOST_BYTES:
-                    return Unread(f"lists more than {MOST_BYTES >> 20} MiB", for_good=True)
+                    return Unread(f"returned more than {MOST_BYTES >> 20} MiB", for_good=True)
                 listed = json.loads(text) if status == HTTPStatus.OK else ()
                 return Listing(int(index), frozenset(map(table.entry, listed or ())))
         except CallFailed as error:
-            return Unread(f"gave no listing ({error})")
+            return Unread(f"did not return a listing ({error})")
         except (LookupError, TypeError):
-            return Unread("gave a listing that is not understood")
+            return Unread("returned a listing that could not be parsed")
 
 
 def reading_of(subject: str, rounds: Sequence[Round]) -> Reading:
@@ -134,8 +134,10 @@ def reading_of(subject: str, rounds: Sequence[Round]) -> Reading:
         common = max(points, key=lambda point: (points[point], point))
         there = {values[at] for at, own in read.items() if common in _points(own)}
         unread |= {
-            at: f"has {value} at index {read[at][-1].index}, not {common[1]}, so one side is "
-            "behind or has lost writes"
+            at: (
+                f"has {value} at index {read[at][-1].index} instead of {common[1]}, so a server "
+                "is lagging or has lost writes"
+            )
             for at, value in values.items()
             if value not in there
         }

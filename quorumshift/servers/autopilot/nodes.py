@@ -54,8 +54,10 @@ from quorumshift.servers.statuses import (
     with_addresses,
 )
 
-NO_VOTE = "has no vote yet: autopilot gives it one after its server_stabilization_time"
-_NEVER_VOTES = "has no vote, and read_replica or non_voting_server is set on it; remove that"
+NO_VOTE = "is not a voter yet (autopilot promotes it after server_stabilization_time)"
+_NEVER_VOTES = (
+    "cannot become a voter until you remove its read_replica or non_voting_server setting"
+)
 REMOVE = "operator/raft/peer"
 _LEAVE_SECONDS = 0.3
 """Consul answers a leave only after it has drained its requests, and goes on without us."""
@@ -64,7 +66,7 @@ _NO_OP = f"operator/autopilot/configuration?cas={2**63 - 1}"
 _SERVER = re.compile(r"\{Suffrage:(\w+) ID:(\S+) Address:(\S+?)\}")
 """One server of ``latest_configuration``, as Go prints it."""
 _PLAIN_AT_TLS = "HTTP request to an HTTPS server"
-_JOIN_HINT = "; correct bootstrap_expect and retry_join"
+_JOIN_HINT = " by fixing bootstrap_expect and retry_join"
 _RAFT_PROTOCOL = 3
 """Before it, a server's id is its address."""
 
@@ -221,8 +223,8 @@ class Agents:
         except CallFailed as error:
             untrusted = address if isinstance(error, Untrusted) else ""
             return NoStatus(f"{address}: {error}", untrusted=untrusted)
-        seen = f"{address} answered {response}"
-        if refusal := _refused(address, response, f"{seen} to GET /v1/{_SELF}"):
+        seen = f"{address} returned {response}"
+        if refusal := _refused(address, response, f"{seen} for GET /v1/{_SELF}"):
             return refusal
         if _PLAIN_AT_TLS in response.message:
             return NoStatus(seen, tls_at=address)
@@ -232,8 +234,8 @@ class Agents:
             return read_agent(address, response.body, self._kind.name)
         except (LookupError, TypeError, ValueError, AttributeError):
             return Stranger(
-                f"{address} answered /v1/{_SELF} with HTTP {response.status}, and not as a "
-                f"{self._kind.title} server does"
+                f"{address} does not look like a {self._kind.title} server (unexpected HTTP "
+                f"{response.status} response from /v1/{_SELF})"
             )
 
     def poll(self, addresses: Sequence[str]) -> Poll:
@@ -254,9 +256,12 @@ class Agents:
             limits = tuple(self._unsupported(agents, unreachable))
             leader = self._leader(joined, asked, pool)
             if leader is None:
-                failure = NoStatus("no server leads")
+                failure = NoStatus("there is no leader")
             elif len(leader.ids) == 1 and unreachable:
-                failure = NoStatus(f"{leader.address} leads alone, and may be a cluster of its own")
+                failure = NoStatus(
+                    f"the leader {leader.address} lists no other members and may have formed a "
+                    "separate cluster"
+                )
             else:
                 failure = self._confirm(leader, pool)
         if leader is None or failure:
@@ -284,11 +289,14 @@ class Agents:
         found = warnings(self._kind, [one for one in joined if one.report.raft_id in leader.ids])
         for one in joined:
             if one.report.raft_id not in leader.ids:
-                found[f"{one.address} was removed from the cluster, and still runs"] = (
-                    "stop its task, or the leader may add it again"
+                found[f"{one.address} was removed from the cluster but is still running"] = (
+                    "stop its task so that the leader does not add it back"
                 )
         refusing = (one for one in unreachable if isinstance(one, Restricted) or any(one.denied))
-        return found | {one.why: "until that ends, it counts as unreachable" for one in refusing}
+        return found | {
+            one.why: "the node counts as unreachable until it accepts requests again"
+            for one in refusing
+        }
 
     def _leader(
         self, agents: Sequence[Agent], asked: Sequence[str], pool: ConnectionPool
@@ -314,8 +322,8 @@ class Agents:
             try:
                 response = self.call(address, method, path, 2 * self._timeout, body, pool)
             except CallFailed as error:
-                return NoStatus(f"a write at {address} failed: {error}")
-            seen = f"{address} answered {response} to {method} /v1/{path.partition('?')[0]}"
+                return NoStatus(f"a test write to {address} failed: {error}")
+            seen = f"{address} returned {response} for {method} /v1/{path.partition('?')[0]}"
             if refusal := _refused(address, response, seen):
                 return refusal
             if not response.ok or (path == _NO_OP and response.message != "false"):
@@ -325,7 +333,9 @@ class Agents:
         if isinstance(again, NoStatus):
             return again
         if _claim(again) != _claim(leader):
-            return NoStatus(f"the term or the members changed during a write at {address}")
+            return NoStatus(
+                f"the Raft term or member list changed during a test write to {address}"
+            )
         return None
 
     def _complaint(self, agent: Agent, leader: Agent, agents: Sequence[Agent]) -> str:
@@ -338,8 +348,8 @@ class Agents:
         ]
         if 2 * len(far) > len(leader.ids):
             return (
-                f"runs {self._kind.title} {dotted(agent.version)}, more than two releases from "
-                f"{dotted(far[0])} of the others"
+                f"runs {self._kind.title} {dotted(agent.version)}, which is more than two "
+                f"releases away from the other servers ({dotted(far[0])})"
             )
         if agent.report.raft_id not in leader.non_voters:
             return ""
@@ -359,31 +369,38 @@ class Agents:
                 :1
             ]
             if stranger := next((one for one in unreachable if isinstance(one, Stranger)), None):
-                yield f"{stranger.why}. Correct raft.dialect or raft.port."
+                yield f"{stranger.why}. Check raft.dialect and raft.port."
             return
         newest = max(agents, key=lambda one: one.version)  # one older task is a bad version
         runs = f"{newest.address} runs {kind.title} {dotted(newest.version)}"
         if newest.version < kind.oldest:
-            yield f"{runs}, and {dotted(kind.oldest)} is the oldest supported. Upgrade it first."
+            yield (
+                f"{runs}, but the oldest supported version is {dotted(kind.oldest)}. Upgrade the "
+                "cluster first."
+            )
         elif self._transfers and any(o.leads and o.version < kind.transfers_from for o in agents):
             yield (
-                f"The leader's {kind.title} is older than {dotted(kind.transfers_from)}, so it "
-                'cannot transfer leadership. Set raft.without = ["transfer"].'
+                f"The leader runs a {kind.title} version older than "
+                f"{dotted(kind.transfers_from)}, which cannot transfer leadership. Set "
+                'raft.without = ["transfer"].'
             )
         changes = (kind.join, REMOVE) if self._managed else ()
         needed = [*changes, *([kind.transfer[1]] if self._transfers else ())]
         # Only the leader is called, and a bad version on another server must stay replaceable.
         for one in agents:
             if one.leads and (paths := blocked(one, needed)):
-                yield f"{one.address} refuses {paths[0]}, which a deployment calls; {UNBLOCK}."
+                yield (
+                    f"{one.address} blocks the {paths[0]} endpoint, which deployments need. To "
+                    f"fix this, {UNBLOCK}."
+                )
         if all(one.raft_protocol < _RAFT_PROTOCOL for one in agents):
             yield f"{runs} with an old Raft protocol. Set raft_protocol = {_RAFT_PROTOCOL} first."
 
     def _refusal(self, denied: Sequence[NoStatus]) -> str:
-        lacks = "was refused" if self._access.known.token else "is missing"
+        lacks = "was rejected" if self._access.known.token else "is missing"
         return (
-            f"The ACL token {lacks}: {denied[0].why}. Put {self._kind.rights} into the key token "
-            f"of the nodes' secret (raft.secret); see {self._kind.manual}."
+            f'The ACL token {lacks}: {denied[0].why}. Set "token" in raft.secret to '
+            f"{self._kind.rights}. See {self._kind.manual}."
         )
 
 

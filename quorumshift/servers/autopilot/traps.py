@@ -24,9 +24,9 @@ _LONGEST_STEP = 2
 _FEWEST_EXPECTED = 3
 _EXPECT = re.compile(r"bootstrap[-_]expect\W+(\d+)", re.IGNORECASE)
 _ALONE = re.compile(r"(?<!\S)--?(bootstrap|dev)(=true)?(?!\S)|\bbootstrap\"?\s*[:=]\s*true")
-_OWN_CLUSTER = "so new tasks can start a cluster of their own"
-_EXPECT_ALL = "set bootstrap_expect to the number of servers, on all of them"
-UNBLOCK = "take that path out of http_config.block_endpoints"
+_OWN_CLUSTER = "so new tasks could form a separate cluster"
+_EXPECT_ALL = "set bootstrap_expect to the cluster size on every server"
+UNBLOCK = "remove the path from http_config.block_endpoints"
 _RESTRICTIONS = {
     "Endpoint is blocked": UNBLOCK,
     "Access is restricted": "add the caller's subnet to http_config.allow_write_http_from",
@@ -62,8 +62,8 @@ def judge_container(
     command = " ".join((*(container.get("entryPoint") or ()), *(container.get("command") or ())))
     text = " ".join((command, *variables))
     if alone := _ALONE.search(text):
-        fix = f"remove that, and {_EXPECT_ALL}"
-        yield Finding("bootstrap", f"it has {alone[0]}, {_OWN_CLUSTER}", fix)
+        fix = f"remove that option, and {_EXPECT_ALL}"
+        yield Finding("bootstrap", f"the container sets {alone[0]}, {_OWN_CLUSTER}", fix)
     elif few := [n for n in map(int, _EXPECT.findall(text)) if 0 < n < _FEWEST_EXPECTED]:
         yield Finding("bootstrap", f"bootstrap_expect is {few[0]}, {_OWN_CLUSTER}", _EXPECT_ALL)
 
@@ -76,7 +76,7 @@ def _official_version(kind: AutopilotKind, container: Mapping[str, Any]) -> Vers
 
 
 def _judge_version(kind: AutopilotKind, new: Version, old: Version) -> Finding:
-    seen = f"{kind.title} {dotted(new)}" + ("" if new == old else f" after {dotted(old)}")
+    seen = f"{kind.title} {dotted(new)}" + ("" if new == old else f" (from {dotted(old)})")
     notes = "read HashiCorp's upgrade notes for both versions"
     if new < kind.oldest:
         return Finding("version", seen, f"use {dotted(kind.oldest)} or later")
@@ -85,9 +85,11 @@ def _judge_version(kind: AutopilotKind, new: Version, old: Version) -> Finding:
         return Finding("version", f"{seen} is a downgrade", fix)
     if skips(new, old):
         fix = f"deploy {old[0]}.{old[1] + _LONGEST_STEP} first"
-        return Finding("version", f"{seen} is a step of more than two releases", fix)
+        return Finding("version", f"{seen} is a jump of more than two releases", fix)
     if new[0] != old[0] or new < old[: len(new)]:
-        return Finding("version", f"{seen} may not be a supported step", notes, unsure=True)
+        return Finding(
+            "version", f"{seen} may not be a supported version change", notes, unsure=True
+        )
     return Finding("version", seen)
 
 
@@ -100,18 +102,21 @@ def warnings(kind: AutopilotKind, agents: Sequence[Agent]) -> dict[str, str]:
         seen = f"bootstrap or a low bootstrap_expect is set on {comma_list(few)}, {_OWN_CLUSTER}"
         found[seen] = _EXPECT_ALL
     if staying := [one.address for one in agents if not one.leaves]:
-        found[f"leave_on_terminate is off at {comma_list(staying)}"] = (
-            "set it: without it, a stopped server stays a voter, and the gossip pool refuses its "
-            "name at the next task's address for up to two minutes"
+        found[f"leave_on_terminate is disabled on {comma_list(staying)}"] = (
+            "enable leave_on_terminate. Otherwise a stopped server remains a voter, and its "
+            "replacement cannot join the gossip pool under the same name for up to two minutes"
         )
     if keyless := [one.address for one in agents if one.version < kind.whole_snapshots_from]:
-        found[f"no snapshot of {comma_list(keyless)} has the keyring of the variables"] = (
-            f"upgrade to {dotted(kind.whole_snapshots_from)} or later; until then, keep a copy of "
-            "the folder server/keystore, without which a restored variable cannot be read"
+        found[
+            f"snapshots from {comma_list(keyless)} do not include the keyring that encrypts "
+            "variables"
+        ] = (
+            f"upgrade to {dotted(kind.whole_snapshots_from)} or later. Until then, back up the "
+            "server/keystore directory, which is needed to read restored variables"
         )
     if len(versions := sorted({one.version for one in agents})) > 1:
-        seen = f"the servers run {comma_list(map(dotted, versions))}"
-        found[seen] = "finish the upgrade before you begin another"
+        seen = f"the servers run different versions: {comma_list(map(dotted, versions))}"
+        found[seen] = "finish this upgrade before starting another"
     return found
 
 

@@ -27,7 +27,7 @@ class Consul(AutopilotKind):
     rights = 'a token with operator = "write", and policy = "write" for agent_prefix ""'
     rights_test = ("PUT", join)  # the leader joins itself
     # The values may be large, and secret.
-    tables = (Table("the names of the keys", "kv/?keys&stale", str),)
+    tables = (Table("the key names", "kv/?keys&stale", str),)
     filters_listings = True
 
 

@@ -10,12 +10,13 @@ def steps(target: Target) -> list[ManualStep]:
     """The leader of a running cluster takes the file."""
     return [
         ManualStep(
-            "Let the servers form a cluster, which may be empty. If it is new and has ACLs, get a "
-            "token with `consul acl bootstrap`."
+            "Start the servers and wait for them to form a cluster (an empty one is fine). If the "
+            "cluster is new and uses ACLs, get a token with `consul acl bootstrap`."
         ),
         ManualStep(
-            "Set CONSUL_HTTP_ADDR to a server, and with ACLs CONSUL_HTTP_TOKEN to a management "
-            "token. After this command the old cluster's tokens count.",
+            "Set CONSUL_HTTP_ADDR to a server's address. If you use ACLs, set CONSUL_HTTP_TOKEN "
+            "to a management token. Then run this command, and use the old cluster's tokens "
+            "afterwards.",
             (f"consul snapshot restore {FILE}",),
         ),
     ]

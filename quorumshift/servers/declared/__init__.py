@@ -89,17 +89,19 @@ class Declared(ServerKind):
 
         table, containers = settings.raft_options, definition.get("containerDefinitions") or ()
         risks = {
-            "ready": "nothing shows that a new node has caught up",
-            "spare": "nothing checks whether the cluster can spare a node",
+            "ready": "the guard cannot verify that a new node has caught up",
+            "spare": "the guard cannot verify that a node is safe to stop",
             "leader": "the leader may not be replaced last",
         }
         for question, name in table.containers.items():
             if any(one["name"] == name and one.get("healthCheck") for one in containers):
-                yield Finding(question, f"the container {name} has a health check")
+                yield Finding(question, f"the {name} container has a health check")
             else:
-                seen = f"no container {name} has a health check, so {risks[question]}"
+                seen = (
+                    f"the {name} container is missing or has no health check, so {risks[question]}"
+                )
                 fix = (
-                    "add it as `quorumshift doctor` prints it, or correct "
+                    "add the container definition that `quorumshift doctor` prints, or fix "
                     f"raft.declared.{question}_container"
                 )
                 is_absent = all(one["name"] != name for one in containers)
@@ -110,7 +112,7 @@ class Declared(ServerKind):
                 "the new keys under [raft] and [raft.declared] to your configuration, and update "
                 "the guard"
             )
-            yield Finding("preset", f"it is outdated: {why}", fix, unsure=True)
+            yield Finding("preset", f"your copy of the preset is outdated: {why}", fix, unsure=True)
 
     def checks(self) -> ModuleType:
         from quorumshift.servers.declared import doctor

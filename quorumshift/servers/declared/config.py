@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 PAGE = "docs/servers/any-server.md"
 QUESTIONS = ("ready", "caught_up", "spare", "leader", "drain_if", "drained", "done_if")
 VALUES, CHANGES = ("id", "members"), ("handover", "drain", "done")
-_CONTAINER = {"pattern": r"|[\w-]{1,255}", "allowed": "a container's name, or empty"}
+_CONTAINER = {"pattern": r"|[\w-]{1,255}", "allowed": "a container name, or empty"}
 _NEEDS = {
-    "drain": ("done", "nothing would undo the drain of a node that then stays"),
-    "drain_if": ("drain", "it has no effect"),
-    "drained": ("drain", "it has no effect"),
-    "done_if": ("done", "it has no effect"),
-    "handover": ("leader", "it is sent only to the node that leads"),
+    "drain": ("done", "a drained node that is not replaced would stay drained"),
+    "drain_if": ("drain", "the setting has no effect"),
+    "drained": ("drain", "the setting has no effect"),
+    "done_if": ("done", "the setting has no effect"),
+    "handover": ("leader", "the guard cannot find the leader to send the request to"),
 }
 
 
@@ -32,7 +32,7 @@ class Declaration:
     """``[raft.declared]``: the checks for a server without built-in support
     (docs/servers/any-server.md). If a check is a list, every entry must pass."""
 
-    server: str = key("", pattern=r"|[a-z0-9-]{1,30}", allowed="a name in small letters, or empty")
+    server: str = key("", pattern=r"|[a-z0-9-]{1,30}", allowed="a lowercase name, or empty")
     """The preset that this table was copied from. It selects the guard's rules for that server,
     such as which upgrades are irreversible."""
     ready: str = key("", lines=True)
@@ -71,7 +71,9 @@ class Declaration:
     deployment ends."""
     done_if: str = keyword("", lines=True)
     """``done`` is sent only if this check passes."""
-    token_header: str = keyword("", pattern=r"|[A-Za-z0-9-]{1,80}", allowed="a header, or empty")
+    token_header: str = keyword(
+        "", pattern=r"|[A-Za-z0-9-]{1,80}", allowed="an HTTP header name, or empty"
+    )
     """The HTTP header for the ``token`` in ``raft.secret``. By default, it's a bearer token."""
     empty_disk: bool = key(False)
     """Whether a node can safely restart without its data."""
@@ -91,10 +93,15 @@ class Declaration:
 def _check_readable(raft: Raft, origin: Origin) -> None:
     table: Declaration = raft.options
     if not (table.ready or table.ready_container):
-        origin.refuse("raft.declared.ready", f"is missing; add it, or ready_container ({PAGE})")
+        origin.refuse(
+            "raft.declared.ready", f"is missing. Set either ready or ready_container ({PAGE})"
+        )
     for name, (needed, why) in _NEEDS.items():
         if getattr(table, name) and not getattr(table, needed):
-            origin.refuse(f"raft.declared.{name}", f"needs {needed}: without it {why} ({PAGE})")
+            origin.refuse(
+                f"raft.declared.{name}",
+                f"requires raft.declared.{needed}. Otherwise, {why} ({PAGE})",
+            )
     for name in table.calls:
         try:
             _parse(name, getattr(table, name), has_id=bool(table.id) and name != "id")
@@ -104,26 +111,28 @@ def _check_readable(raft: Raft, origin: Origin) -> None:
 
 def _parse(name: str, text: str, *, has_id: bool) -> None:
     if "{id}" in text and not has_id:
-        raise ValueError("has {id}, and without the key id a node has only an {address}")
+        raise ValueError("uses {id}, but raft.declared.id is not set. Set it, or use {address}")
     if name in QUESTIONS:
         for line in text.splitlines():
             Question.parse(line)
     elif name in VALUES:
         Question.of_value(text)
     elif not re.fullmatch(CHANGE, PLACEHOLDER.sub("1", text)):
-        raise ValueError("""must be like 'POST /drain' or 'PUT /settings {"move": false}'""")
+        raise ValueError(
+            "must be a request such as 'POST /drain' or 'PUT /settings {\"move\": false}'"
+        )
     else:
         try:
             request_of(text, {"address": "10.0.0.1", "id": "1"})
         except ValueError:
-            raise ValueError("has a body that is not JSON") from None
+            raise ValueError("has a request body that is not valid JSON") from None
 
 
 KEYS = OwnKeys(
     Declaration,
     exclusive={
-        "raft.tls": "the other server kinds connect without TLS",
-        "raft.secret": "the other server kinds take no credentials",
+        "raft.tls": "this dialect does not support TLS",
+        "raft.secret": "this dialect does not use credentials",
     },
     check_readable=_check_readable,
 )

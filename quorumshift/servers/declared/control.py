@@ -40,11 +40,13 @@ from quorumshift.servers.mapping import PLACEHOLDER, filled, request_of
 _SECONDS = 3.0
 """For one request. No step is done on an observation that took much longer."""
 _LONGEST_REASON = 160
-_UNTRUSTED = "; check the ca in raft.secret, and raft.tls_name, which may be like *.example.com"
+_UNTRUSTED = (
+    '. Check "ca" in raft.secret, and raft.tls_name (wildcards such as *.example.com are allowed)'
+)
 _MISTAKES = {
-    **dict.fromkeys(range(300, 400), "a redirect, which is not followed; name its target"),
-    **dict.fromkeys((401, 403), "a refusal; check the user or token in raft.secret"),
-    **dict.fromkeys((404, 405), "an unknown path or method; correct it, or raft.port"),
+    **dict.fromkeys(range(300, 400), "a redirect (not followed, so use the target path instead)"),
+    **dict.fromkeys((401, 403), "access denied (check the user or token in raft.secret)"),
+    **dict.fromkeys((404, 405), "unknown path or method (check the request and raft.port)"),
 }
 
 
@@ -114,7 +116,7 @@ class DeclaredNodes:
         if not _lacks(table.ready_container, task):
             ready = _by_container(table.ready_container, task) or ready
         elif not task.ready:
-            ready = Answer(False, "ECS does not call its task healthy")
+            ready = Answer(False, "ECS does not report the task as healthy")
         if ready.yes and not task.locked_until:
             ready = self.ask("caught_up", address)
         if ready.yes and table.members:
@@ -137,8 +139,8 @@ class DeclaredNodes:
         undrained = "" if drained.yes else f"is not drained yet: {drained.text}"
         return replace(
             report,
-            needed="" if spare.yes else f"cannot be spared: {spare.text}",
-            undrained="still leads" if self.table.handover and report.leader else undrained,
+            needed="" if spare.yes else f"is not safe to stop: {spare.text}",
+            undrained="is still the leader" if self.table.handover and report.leader else undrained,
         )
 
     def _spare_by_container(self, task: Task, every: Sequence[Task]) -> Answer | None:
@@ -192,7 +194,11 @@ class DeclaredNodes:
         if not (answer := self.read("id", address)).yes:
             return answer
         if not re.fullmatch(r"[\w.@:-]{1,255}", str(answer.value)):
-            return Answer(False, f"{answer.text}, but raft.declared.id is no name", usable=False)
+            return Answer(
+                False,
+                f"{answer.text}, but raft.declared.id did not select a valid node ID",
+                usable=False,
+            )
         return own | {"id": str(answer.value)}
 
     def _masked(self, text: str) -> str:
@@ -206,7 +212,7 @@ class DeclaredNodes:
         condition = self.ask(f"{name}_if", address) if name != "handover" else Answer(True, "")
         if not condition.yes:
             left_out = condition.usable and not condition.fails
-            text = f"it is left out: {condition.text}" if left_out else condition.text
+            text = f"skipped because {condition.text}" if left_out else condition.text
             return condition._replace(yes=left_out, text=text)
         if isinstance(own := self._own(address, text := getattr(self.table, name)), Answer):
             return own
@@ -232,8 +238,8 @@ class DeclaredNodes:
             return Answer(False, said, came=False, usable=False, late=late), 0, b""
         mistake = _MISTAKES.get(status, "")
         if status == HTTPStatus.OK and is_page and text.lstrip().startswith(b"<"):
-            mistake = "a web page, perhaps for a login; name a path of the API"
-        said = f"{method} {path} answered {status}{mistake and f', {mistake}'}"
+            mistake = "an HTML page that may be a login form (use an API path instead)"
+        said = f"{method} {path} returned {status}{mistake and f', {mistake}'}"
         return Answer(False, said, usable=not mistake, fails=status not in SUCCESS), status, text
 
     @property
@@ -265,14 +271,14 @@ class DeclaredNodes:
             self._change("done", some)
 
     def _change(self, name: str, addresses: Sequence[str]) -> None:
-        answer = Answer(False, "no node answers", came=False)
+        answer = Answer(False, "no node responded", came=False)
         for address in addresses:
             if (answer := self.send(name, address)).yes:
                 return
         raise _error(name, answer)
 
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
-        raise ChangeRefused("the members of a declared server are never changed")
+        raise ChangeRefused("membership changes are not supported for a declared server")
 
     admit = promote = transfer = remove = _refuse
 
@@ -287,7 +293,7 @@ def _by_container(name: str, task: Task) -> Answer | None:
     """The no of a container's health check."""
     if not name or name in task.healthy:
         return None
-    return Answer(False, f"ECS does not call {name} healthy")
+    return Answer(False, f"ECS does not report the {name} container as healthy")
 
 
 def _error(name: str, answer: Answer) -> Exception:
@@ -307,5 +313,5 @@ def _json(body: bytes) -> Any:
     try:
         return json.loads(body)
     except (ValueError, RecursionError):
-        size = f"over {MOST_BYTES:,} bytes" if len(body) >= MOST_BYTES else "no JSON"
-        raise ValueError(f"the answer is {size}") from None
+        size = f"over {MOST_BYTES:,} bytes" if len(body) >= MOST_BYTES else "not valid JSON"
+        raise ValueError(f"the response is {size}") from None

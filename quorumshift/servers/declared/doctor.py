@@ -36,11 +36,11 @@ _NO_PATH = "/quorumshift-no-such-path"
 _MEANINGS = {
     "ready": ("not ready", "ready"),
     "caught_up": ("not caught up", "caught up"),
-    "spare": ("it must not stop now", "it may stop"),
-    "leader": ("it does not lead", "it leads"),
-    "drain_if": ("drain would be left out", "drain would be sent"),
-    "drained": ("a drain has work to do", "a drain would be over"),
-    "done_if": ("done would be left out", "done would be sent"),
+    "spare": ("not safe to stop", "safe to stop"),
+    "leader": ("not the leader", "leader"),
+    "drain_if": ("the drain request would be skipped", "the drain request would be sent"),
+    "drained": ("not drained", "drained"),
+    "done_if": ("the done request would be skipped", "the done request would be sent"),
 }
 _MUST_SAY_YES = ("ready", "caught_up", "spare")
 
@@ -74,7 +74,7 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     if any(getattr(recipe, question) == UNWRITTEN for question in missing):
         fix.append(f"Replace {UNWRITTEN} with a command that exits with 0 to pass ({PAGE})")
     if sidecars.withheld:
-        fix.append(f"Give each container the server's password as {and_list(sidecars.withheld)}")
+        fix.append(f"Pass the server's password to each container as {and_list(sidecars.withheld)}")
     checks.warn(
         "containers",
         problem,
@@ -133,9 +133,14 @@ def try_declaration(
     file = options.api or Path("quorumshift.toml")
     table = load_raft(file).options
     if not isinstance(table, Declaration):
-        raise InvalidRequest(f"{file} has no [raft.declared]; name the file with --api ({PAGE})")
+        raise InvalidRequest(
+            f"{file} has no [raft.declared] table. Pass the configuration file with --api ({PAGE})"
+        )
     if options.spare:
-        raise InvalidRequest("a declared server admits no node; leave --spare out")
+        raise InvalidRequest(
+            "--spare is not supported for a declared server, because its membership is never "
+            "changed"
+        )
     client = DeclaredNodes(table, nodes.port, access, dialect)
     read = {at: client.read("members", at) for at in nodes.addresses if table.members}
     outside = strays({at: one.value for at, one in read.items() if one.yes}, ())
@@ -151,38 +156,48 @@ def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray: str
         answer = client.ask(name, address)
         seen = f"{answer.text}: {_MEANINGS[name][answer.yes]}"
         if not answer.usable:
-            checks.fail(name, answer.text, f"correct raft.declared.{name}, or the URL ({PAGE})")
+            checks.fail(name, answer.text, f"fix raft.declared.{name} or the node's URL ({PAGE})")
         elif name == "ready" and answer.yes and client.ask(name, address, _NO_PATH).yes:
-            checks.warn(name, f"{seen}, but so is {_NO_PATH}", "name a path that can say no")
+            checks.warn(
+                name,
+                f"{seen}, but the nonexistent path {_NO_PATH} also passes",
+                "use a path that fails when the node is not ready",
+            )
         else:
-            fix = f"wait until it is, or correct raft.declared.{name}"
+            fix = f"wait until the node passes this check, or fix raft.declared.{name}"
             checks.require(answer.yes or name not in _MUST_SAY_YES, name, seen, fix)
     if members:
-        seen = f"{members.text}: it {stray or 'is in the cluster'}" if members.yes else members.text
-        fix = "give it the peers of the others, or correct raft.declared.members"
+        seen = (
+            f"{members.text}: the node {stray or 'is in the cluster'}"
+            if members.yes
+            else members.text
+        )
+        fix = "configure the same peers as on the other nodes, or fix raft.declared.members"
         checks.require(members.yes and not stray, "members", seen, fix)
     elif stray:
-        checks.fail("members", f"it {stray}", "give every node the same list of peers")
+        checks.fail("members", f"the node {stray}", "configure the same peer list on every node")
     fix = "`quorumshift status` shows the nodes' health once the guard is installed"
     for question, name in client.table.containers.items():
-        seen = f"it was not tried, because only ECS knows the health of the container {name}"
+        seen = f"not tested, because only ECS can report the {name} container's health"
         if question == "ready" and not client.table.ready:
-            checks.fail("ready_container", seen, f"run its command in a task; {fix}")
+            checks.fail(
+                "ready_container", seen, f"run the health check command inside a task. {fix}"
+            )
         else:
-            checks.warn(f"{question}_container", seen, "run its command in a task")
+            checks.warn(f"{question}_container", seen, "run the health check command inside a task")
     return checks.group()
 
 
 def _send(client: DeclaredNodes, address: str, *, change: bool) -> Group:
     checks = Checklist("requests")
     if client.table.handover:
-        checks.skip("it would move the leadership", "handover")
+        checks.skip("this request would change the leader", "handover")
     for name in ("drain", "done"):
         if name not in client.table.calls:
-            checks.skip("it is not declared", name)
+            checks.skip("not set in [raft.declared]", name)
         elif change:
             answer = client.send(name, address)
-            checks.require(answer.yes, name, answer.text, f"correct raft.declared.{name}")
+            checks.require(answer.yes, name, answer.text, f"fix raft.declared.{name}")
         else:
-            checks.skip("it is only sent with --change", name)
+            checks.skip("only sent with --change", name)
     return checks.group()

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Mapping
 from typing import Any
 
-ALONE = "is alone: it sees no other node"
+ALONE = "is alone in its member list"
 SINGLE_LEADER = frozenset({"typesense"})
 """The presets whose server has no member list, so that only a second leader reveals a split. This
 can't apply to every server: a sharded one has several leaders."""
@@ -32,7 +32,7 @@ def strays(answers: Mapping[str, Any], locked: Collection[str]) -> dict[str, str
     for at, its in together.items():
         rivals = (other for other, theirs in together.items() if not theirs & its)
         if rival := next((one for one in rivals if weight(together[one]) >= weight(its)), None):
-            found[at] = f"is in another cluster than {rival}"
+            found[at] = f"is in a different cluster from {rival}"
     return found
 
 

@@ -13,7 +13,7 @@ _UNLESS = " unless "
 _SEPARATORS = (r"\s+==?\s*", r"==?\s+", r"==(?=[25]\d\d(\s*\|\s*[25]\d\d)*$)")
 _QUOTED = r"\"[^\"]*\"|'[^']*'"
 _LONGEST_VALUE, _LONGEST_REASON = 40, 160
-_FORMS = 'must be like "/ready", "/ready = 204" or "/health#/status = green"'
+_FORMS = 'must be a check such as "/ready", "/ready = 204" or "/health#/status = green"'
 
 
 class Question(NamedTuple):
@@ -42,15 +42,17 @@ class Question(NamedTuple):
         unquoted = re.sub(_QUOTED, "", wanted)
         if re.search(r"\s[!<>~]|#.*[!<>~]$|[!<>]$", where) or re.search(", | or ", unquoted):
             raise ValueError(
-                'can only list the values that mean yes, as in "= green | yellow"; quote a value '
-                "that has a comma"
+                'can only list passing values, as in "= green | yellow". Quote any value that '
+                "contains a comma"
             )
         if not re.fullmatch(f"{PATH}({POINTER})?", PLACEHOLDER.sub("1", where)):
             raise ValueError(_FORMS)
         if mark and not values:
-            raise ValueError(f'must say which value means yes, as in "{where} = true"')
+            raise ValueError(f'must specify the expected value, as in "{where} = true"')
         if not mark and not all(re.fullmatch(r"[25]\d\d", one) for one in values):
-            raise ValueError('has no pointer such as "#/status", so its values must be statuses')
+            raise ValueError(
+                'must list HTTP status codes, or include a JSON pointer such as "#/status"'
+            )
         return cls(path, mark + pointer, values or ("200",))
 
     @classmethod
@@ -58,7 +60,9 @@ class Question(NamedTuple):
         """Parse ``PATH#POINTER`` or ``PATH#EXPRESSION``, which asks for a value."""
         path, _, rest = text.removeprefix("GET ").partition("#")
         if not rest or " = " in rest:
-            raise ValueError('must be like "/status#/name" or "/cluster#members[].name"')
+            raise ValueError(
+                'must select a value, as in "/status#/name" or "/cluster#members[].name"'
+            )
         if rest.startswith("/"):
             return cls(_path(path), f"#{rest}")
         return cls(_path(path), expression=_compiled(rest))
@@ -77,7 +81,7 @@ class Question(NamedTuple):
 
         found = jmespath.search(_filled(self.expression, own), document)
         if found is None:  # a misspelt field must not mean yes
-            raise ValueError(f"the expression of {key} finds nothing in it")
+            raise ValueError(f"the {key} expression matched nothing in the response")
         return found
 
     def meaning(self, value: Any, own: Mapping[str, str]) -> tuple[bool, str]:
@@ -88,7 +92,7 @@ class Question(NamedTuple):
             return yes, "" if yes else f" with {word[:_LONGEST_REASON]}"
         wanted = [_filled(one, own) for one in self.values]
         wanted = [one.lower() for one in wanted] if isinstance(value, bool) else wanted
-        shown = "no single value" if isinstance(value, dict | list) else word[:_LONGEST_VALUE]
+        shown = "(an object or array)" if isinstance(value, dict | list) else word[:_LONGEST_VALUE]
         return word in wanted, f" with {self.pointer} = {shown}"
 
 
@@ -109,7 +113,7 @@ def _filled(text: str, own: Mapping[str, str]) -> str:
 
 def _path(path: str) -> str:
     if not re.fullmatch(PATH, PLACEHOLDER.sub("1", path)):
-        raise ValueError(f'has {path!r} where a path such as "/status" must be')
+        raise ValueError(f'has an invalid path {path!r}. Use a path such as "/status"')
     return path
 
 
@@ -119,5 +123,7 @@ def _compiled(expression: str) -> str:
     try:
         jmespath.compile(PLACEHOLDER.sub("1", expression))
     except ValueError as error:
-        raise ValueError(f"has no JMESPath expression: {str(error).splitlines()[0]}") from None
+        raise ValueError(
+            f"has an invalid JMESPath expression: {str(error).splitlines()[0]}"
+        ) from None
     return expression

@@ -40,11 +40,18 @@ ONE_WAY = {
 """``raft.declared.server`` → its rule."""
 _LONE_NODE = "a node that has formed its own cluster counts as ready"
 _LACKS = {
-    "cockroachdb": ("spare_container", "nothing waits for under-replicated ranges"),
-    "kafka": ("spare_container", "ready checks the whole cluster, which can block a hotfix"),
+    "cockroachdb": (
+        "spare_container",
+        "the guard doesn't wait for under-replicated ranges to recover",
+    ),
+    "kafka": (
+        "spare_container",
+        "the ready check covers the whole cluster, which can block a hotfix",
+    ),
     "opensearch": (
         "done_if",
-        "an upgrade can get stuck waiting for green, and done erases your own allocation setting",
+        "an upgrade can get stuck waiting for green status, and the done request erases your own "
+        "allocation setting",
     ),
     "qdrant": ("members", "a node that can't reach its peers counts as ready"),
     "rabbitmq": ("members", _LONE_NODE),
@@ -67,7 +74,10 @@ _OLD_SCRIPTS = {
 def why_outdated(table: Declaration) -> str:
     """Say what a file risks that has an earlier preset; empty: nothing."""
     if table.server == "patroni" and "pause" not in table.spare:
-        return "the guard would replace a node of a paused cluster, and the node wouldn't start"
+        return (
+            "the guard would replace a node while the cluster is paused, and the new node "
+            "wouldn't start"
+        )
     key, risk = _LACKS.get(table.server, ("server", ""))
     return "" if getattr(table, key) else risk
 

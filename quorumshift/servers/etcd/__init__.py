@@ -97,7 +97,9 @@ class Etcd(ServerKind):
         try:
             client = EtcdClient(nodes.port, access, grpc=options.grpc)
         except ImportError:
-            raise InvalidRequest("--grpc needs two libraries: pip install -U h2 protobuf") from None
+            raise InvalidRequest(
+                "--grpc requires extra packages: pip install -U h2 protobuf"
+            ) from None
         raft = EtcdRaft(
             client,
             peer_port=options.peer_port,
@@ -111,8 +113,8 @@ class Etcd(ServerKind):
             for address, report in view.reports.items():
                 if report.raft_id in members and address != nodes.spare:
                     raise InvalidRequest(
-                        f"--peer-port {options.peer_port} is that of the member {address}; give "
-                        "the port on which the spare node listens for peers"
+                        f"--peer-port {options.peer_port} is already used by member {address}. "
+                        "Pass the spare node's peer port instead"
                     )
         return raft, NodeApi(self.manual)
 

@@ -163,7 +163,7 @@ class EtcdClient:
                     break
         except NoReply as error:
             raise NotSent(
-                f"etcd runs, but the sign-in (which needs a quorum) failed: {error}"
+                f"etcd is running, but the login failed (logins require a quorum): {error}"
             ) from None
         if not response.ok and _NO_USERS not in response.message:
             return response
@@ -224,9 +224,9 @@ class EtcdSnapshots:
             yield from self._checked(address, seconds)
         except TimedOut:
             raise SnapshotFailed(
-                f"no snapshot was saved: {address} had not sent all its data after "
-                f"{seconds:.0f} s. Compact and defragment etcd, or set raft.snapshot_days to 0 and "
-                "save the data in another way"
+                f"no snapshot was saved: the download from {address} timed out after "
+                f"{seconds:.0f} s. Compact and defragment etcd, or set raft.snapshot_days to 0 "
+                "and use another backup method"
             ) from None
         except (NotSent, NoReply) as error:
             raise Transient(f"no snapshot was saved: {address}: {error}; try again") from None
@@ -244,6 +244,6 @@ class EtcdSnapshots:
             last = last[-_HASH:]
             yield piece
         if not size or size != expected:
-            raise NoReply(f"the snapshot ended after {size:,} of {expected:,} bytes")
+            raise NoReply(f"the snapshot is truncated ({size:,} of {expected:,} bytes received)")
         if digest.digest() != last:
-            raise NoReply("the snapshot does not match its hash")
+            raise NoReply("the snapshot's checksum does not match")

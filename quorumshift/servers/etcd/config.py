@@ -21,32 +21,33 @@ def _check_launcher(configuration: Configuration, origin: Origin) -> None:
     if not configuration.discovery.cloud_map and not configuration.adopt.service:
         origin.refuse(
             where,
-            "needs discovery.cloud_map, where the tasks find each other; "
-            f'add cloud_map = "{configuration.service.name}.internal" to [discovery]',
+            "requires discovery.cloud_map so that the tasks can find each other. Add cloud_map = "
+            f'"{configuration.service.name}.internal" to [discovery]',
         )
     if not raft.bootstrap_port or raft.bootstrap_port != raft.recovery_port:
         origin.refuse(
             where,
-            "needs one port as both raft.bootstrap_port and raft.recovery_port, not "
-            f"{raft.bootstrap_port} and {raft.recovery_port}: the launcher serves both on it",
+            "requires raft.bootstrap_port and raft.recovery_port to be set to the same port (got "
+            f"{raft.bootstrap_port} and {raft.recovery_port}), because the launcher uses one port "
+            "for both",
         )
     if raft.port == configuration.service.port and configuration.layout.has_load_balancer:
         origin.refuse(
             "raft.port",
-            f"must differ from service.port, which is {raft.port} too: in a blue/green deployment "
-            "a new task serves before its etcd runs, so the launcher forwards users from "
+            f"must differ from service.port (both are {raft.port}). In a blue/green deployment, a "
+            "new task receives traffic before its etcd starts, so the launcher runs a proxy on "
             "service.port",
         )
 
 
 KEYS = OwnKeys(
     exclusive={
-        "raft.launcher": "this server kind has no launcher",
-        "raft.snapshot_days": "this server kind has no call for a snapshot",
-        "raft.grpc": "the other server kinds have no choice",
-        "raft.max_learners": "it is an option of etcd",
-        "raft.tls": "this server kind connects without TLS",
-        "raft.secret": "this server kind takes no credentials",
+        "raft.launcher": "the launcher only supports etcd and ZooKeeper",
+        "raft.snapshot_days": "this dialect does not support snapshots",
+        "raft.grpc": "the other dialects support only one protocol",
+        "raft.max_learners": "this setting is specific to etcd",
+        "raft.tls": "this dialect does not support TLS",
+        "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": ETCD_PORT, "raft.peer_port": ETCD_PEER_PORT},
     check=_check_launcher,

@@ -94,7 +94,7 @@ class EtcdRaft(Changes):
         host = self._hosts.get(address) or endpoint(address)[0]
         peer = f"{self._nodes.peer_scheme(via)}://{url_host(host)}:{self._peer_port}"
         change = Change(
-            what=f"admit {address} as a learner",
+            what=f"add {address} as a learner",
             path=_ADD,
             body={"peerURLs": [peer], "isLearner": True},
             done=lambda view: _has_place(address, view),
@@ -167,21 +167,30 @@ _FAILED = 500
 refusal."""
 
 _NOT_YET = {
-    "unhealthy cluster": "etcd changes members only when the voters have been connected for 5 s. "
-    f"{LOOK_AGAIN}; if it stays so, find the voter that cannot be reached",
-    "in sync with leader": "The learner has not started, or is still catching up. "
-    f"{LOOK_AGAIN}; if it stays so, read that node's log",
-    "not enough started members": "A voter never started, or has not published its name. "
-    f"{LOOK_AGAIN}; if it stays so, start or remove the member without a name",
-    "not leader": f"Another node leads now. {LOOK_AGAIN}",
+    "unhealthy cluster": (
+        "etcd only allows membership changes after the voters have been connected for 5 s. "
+        f"{LOOK_AGAIN}. If this persists, look for an unreachable voter"
+    ),
+    "in sync with leader": (
+        f"The learner has not started, or is still catching up. {LOOK_AGAIN}. If this persists, "
+        "check the learner's log"
+    ),
+    "not enough started members": (
+        f"A voter never started, or has not published its name. {LOOK_AGAIN}. If this persists, "
+        "start or remove the unnamed member"
+    ),
+    "not leader": f"The leader has changed. {LOOK_AGAIN}",
 }
 _NO = {
-    "too many learner": "Promote or remove the present learner first. If it is a read replica, "
-    "every member needs a higher --max-learners (docs/servers/etcd.md)",
-    "member not found": "The member list has changed. Look again, then plan anew",
-    "already exist": "Another member is listed at that address, and is not the node there. Remove "
-    "it first",
-    "bad leader transferee": "Only a voter can lead. Promote it first",
+    "too many learner": (
+        "Promote or remove the existing learner first. If it is a read replica, raise "
+        "--max-learners on every member (docs/servers/etcd.md)"
+    ),
+    "member not found": "The member list has changed. Check it before trying again",
+    "already exist": (
+        "A different member is already registered at that address. Remove that member first"
+    ),
+    "bad leader transferee": "Only a voter can become the leader. Promote the member first",
 }
 
 
@@ -196,7 +205,7 @@ def is_done(what: str, already: Sequence[str], address: str, response: JsonRespo
     message = response.message
     if not message.startswith("etcdserver: ") or _LEARNER in message:
         return False
-    seen = f"Cannot {what}: {address} answered {response}"
+    seen = f"Cannot {what}: {address} returned {response}"
     if (advice := _advice(_NOT_YET, message)) is not None:
         raise Transient(f"{seen}. {advice}")
     if any(text in message for text in already):

@@ -39,8 +39,8 @@ _ATTEMPTS = 3
 _POLL_SECONDS = 0.02
 _ALL_KEYS = {"key": "AA==", "range_end": "AA==", "count_only": True, "serializable": True}
 _REMEDY = (
-    "Replace that node first, with `quorumshift replace`; if it has a volume, remove the member "
-    "and add it again without its data (docs/servers/copies.md)."
+    "Replace that node first with `quorumshift replace`. If it has a volume, remove the member "
+    "and add it back without its data (docs/servers/copies.md)."
 )
 
 
@@ -75,7 +75,7 @@ class EtcdCopies:
         """Compare until the copies agree, or have differed twice. A compaction that is under way
         can spoil one attempt."""
         deadline, differed = Deadline(self._seconds), False
-        found = cannot_tell_now("No member was asked")
+        found = cannot_tell_now("There are no members to query")
         for attempt in range(_ATTEMPTS if addresses else 0):
             found = self._attempt(addresses, deadline, uncached=attempt > 0)
             differs = found.agreement is Agreement.DIFFER
@@ -85,7 +85,9 @@ class EtcdCopies:
                 break
             differed |= differs
         if found.agreement is Agreement.DIFFER:
-            return cannot_tell_now("They differed once, which is not confirmed yet")
+            return cannot_tell_now(
+                "One comparison found a difference, which has not been confirmed yet"
+            )
         return found
 
     def _attempt(
@@ -125,7 +127,7 @@ class EtcdCopies:
         """Wait until the member has applied ``index``. Its revision is read after that."""
         while (behind := index - self._position(address, deadline).applied) > 0:
             if deadline.remaining() <= 2 * _POLL_SECONDS:
-                raise _UnreadError(address, f"has {behind:,} entries still to apply")
+                raise _UnreadError(address, f"still has {behind:,} log entries to apply")
             time.sleep(_POLL_SECONDS)
         return self._position(address, deadline)
 
@@ -146,12 +148,12 @@ class EtcdCopies:
             names = ("raftIndex", "raftAppliedIndex", "dbSizeInUse")
             committed, applied, size = (number(status.get(name)) for name in names)
             if not _revision(status):
-                raise ValueError("it has no revision")
+                raise ValueError("the revision is missing")
             modern = release(str(status.get("version"))) >= _GATEWAY_HASHES
             hashes = (modern or self._client.speaks_grpc) and not status.get("isLearner")
             return _Position(_revision(status), committed, applied, size, hashes)
         except ValueError as error:
-            raise _UnreadError(address, f"sent a status that is not etcd's ({error})") from None
+            raise _UnreadError(address, f"returned an invalid etcd status ({error})") from None
 
     def _call(
         self, address: str, path: str, body: Mapping[str, object], deadline: Deadline
@@ -159,9 +161,9 @@ class EtcdCopies:
         try:
             response = self._client.post(address, f"/v3/{path}", body, deadline.remaining())
         except (CallFailed, QuorumshiftError) as error:
-            raise _UnreadError(address, f"did not answer {path}: {error}") from None
+            raise _UnreadError(address, f"did not respond to {path}: {error}") from None
         if not response.ok:
-            raise _UnreadError(address, f"answered {path} with {response}")
+            raise _UnreadError(address, f"returned {response} for {path}")
         return response.body
 
 
@@ -191,7 +193,7 @@ def _judge(revision: int, found: Mapping[str, _Copy | str]) -> Comparison:
         last = max(compacted for compacted, _ in hashed.values())
         values = {at: f"hash {one:08x}" for at, (since, one) in hashed.items() if since == last}
         late = dict.fromkeys(hashed.keys() - values, f"has not compacted revision {last} yet")
-        readings.append(Reading(f"their history at revision {revision}", values, unread | late))
+        readings.append(Reading(f"the key history at revision {revision}", values, unread | late))
     result = compare(what, readings, _REMEDY)
     if any(one.lacks and at not in result.odd for at, one in copies.items()):
         # The odd one has writes that the majority lacks, and may be their only copy.

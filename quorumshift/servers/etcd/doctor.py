@@ -24,15 +24,15 @@ def check_health_path(
 ) -> None:
     """Check the path that ECS and the load balancer request, if it is on etcd's port."""
     port, path = expected.service.health
-    also = ", and the path of both target groups," if expected.adopt.blue_target_group else ""
+    also = " and both target groups' health check paths" if expected.adopt.blue_target_group else ""
     if expected.raft.port == port and not expected.in_place:  # there nobody requests this key
         checks.require(
             any(each in path for each in _LOCAL),
             "health check",
             path,
-            f"set service.health_path{also} to /health?serializable=true (etcd 3.5.3 or newer): "
-            "this one fails on every node when the quorum is lost, and ECS then ends all tasks, "
-            "with the data",
+            f"set service.health_path{also} to /health?serializable=true (etcd 3.5.3 or later). "
+            "If the quorum is lost, the current path fails on every node, so ECS stops all tasks "
+            "and their data is lost",
         )
 
 
@@ -52,7 +52,7 @@ def check_health_commands(
         if needs_quorum.search(command) and not (local or one.optional):
             checks.fail(
                 f"health check of {one.name}",
-                "it fails on every node when the quorum is lost, and ECS then ends all tasks",
-                "register and deploy a revision that runs `etcdctl endpoint status`, or requests "
-                "/health?serializable=true",
+                "if the quorum is lost, this check fails on every node and ECS stops all tasks",
+                "register and deploy a revision whose health check runs `etcdctl endpoint status` "
+                "or requests /health?serializable=true",
             )

@@ -53,17 +53,24 @@ from quorumshift.servers.statuses import (
     with_addresses,
 )
 
-_JOIN_HINT = "; correct --initial-cluster-state"
+_JOIN_HINT = " by fixing --initial-cluster-state"
 _STATUS = "/v3/maintenance/status"
 _LIST = "/v3/cluster/member/list"
-_ONLY_GRPC = "speaks only gRPC"
+_ONLY_GRPC = "only accepts gRPC"
 _UNKNOWN_HOST = "HTTP 421"
 _NEED_GRPC = {
-    NO_PAGE: "The nodes have no JSON gateway.",
-    _ONLY_GRPC: "The nodes speak only gRPC on this port, as with --listen-client-http-urls.",
-    _UNKNOWN_HOST: "The nodes' JSON gateway refuses their own addresses (--host-whitelist).",
-    COMMON_NAME: "With authentication on, etcd's JSON gateway refuses every client "
-    "whose certificate has a common name.",
+    NO_PAGE: "etcd's JSON gateway is not enabled on the nodes.",
+    _ONLY_GRPC: (
+        "The nodes only accept gRPC on this port, for example because --listen-client-http-urls "
+        "is set."
+    ),
+    _UNKNOWN_HOST: (
+        "etcd's JSON gateway rejects requests sent to the nodes' addresses (--host-whitelist)."
+    ),
+    COMMON_NAME: (
+        "When authentication is enabled, etcd's JSON gateway rejects client certificates that "
+        "have a common name."
+    ),
 }
 """etcd's error in plain text → what it means."""
 
@@ -137,7 +144,7 @@ class EtcdNodes:
             status = self.post(address, _STATUS, {})
             if not status.ok:
                 denied = (address, status.message) if refuses_us(status.message) else ("", "")
-                return NoStatus(f"{address} answered {status}", denied=denied)
+                return NoStatus(f"{address} returned {status}", denied=denied)
             learner = bool(status.body.get("isLearner"))
             members = None if learner else self._members(address, deadline.remaining(), False)
             refusal = "" if learner else self._client.refusal(address, deadline.remaining())
@@ -161,7 +168,7 @@ class EtcdNodes:
         closed = isinstance(error, Closed) or isinstance(error.cause, SSLEOFError)
         if closed and client.speaks_tls and not client.speaks_grpc:
             # Newer gRPC servers close a TLS connection that has not asked for HTTP/2, unread.
-            why += "; if it runs with --listen-client-http-urls, set raft.grpc = true"
+            why += " (if etcd runs with --listen-client-http-urls, set raft.grpc = true)"
         return NoStatus(why)
 
     def post(
@@ -221,7 +228,7 @@ def _without_refusing(
     refuse = [one for one in voters if one.refusal]
     if not any(one.refusal == "" for one in voters):
         return list(statuses), []
-    why = "refuses our user, and others accept it: start its etcd again"
+    why = "rejected credentials that other nodes accept. Restart etcd on that node"
     refusing = [NoStatus(f"{one.address} {why} ({one.refusal!r})") for one in refuse]
     return [one for one in statuses if one not in refuse], refusing
 
@@ -243,20 +250,20 @@ def unsupported(
     found = list(_refusals(denied, has_user))
     voters = [one for one in statuses if not one.report.learns]
     old = [
-        f"{one.address} ({one.version or 'it reported none'})" for one in voters if not one.confirms
+        f"{one.address} ({one.version or 'unknown version'})" for one in voters if not one.confirms
     ]
     if old and not confirmed:
         least = ".".join(map(str, OLDEST))
         found.append(
-            f"The version of etcd is below {least}: {', '.join(old)}. Such a node reads the member "
-            "list from its own memory, so no quorum can confirm it. Upgrade the cluster to "
-            f"{least} or newer first, one node at a time, as etcd's documentation says."
+            f"These nodes run an etcd version older than {least}: {', '.join(old)}. Older "
+            "versions cannot confirm the member list with a quorum. First upgrade the cluster to "
+            f"{least} or later, one node at a time, following etcd's documentation."
         )
     if not statuses:
         found += tls_troubles(unreachable)
         for sign, why in _NEED_GRPC.items():
             if any(sign in one.why for one in unreachable):
-                found.append(f"{why} Set raft.grpc = true, and deploy the stacks again.")
+                found.append(f"{why} Set raft.grpc = true, and redeploy the stacks.")
     return tuple(found)
 
 
@@ -266,13 +273,13 @@ def _refusals(denied: Sequence[tuple[str, str]], has_user: bool) -> Iterator[str
         who = ", ".join(address for address, error in denied if error == text)
         if not has_user:
             yield (
-                f"{who} asked for a user: authentication is on in this etcd cluster, and without a "
-                f"user every change of members is refused ({text!r}). Name a secret with the "
-                "username and the password of a user with the role root in raft.secret."
+                f"etcd authentication is enabled on {who}, so membership changes require "
+                f"credentials ({text!r}). Set raft.secret to a secret that contains the username "
+                "and password of a user with the root role."
             )
         else:
             yield (
-                f"{who} refused the user of the nodes' secret (raft.secret): {text!r}. Correct "
-                "username and password there, and give the user the role root (etcdctl user "
-                "grant-role NAME root)."
+                f"{who} rejected the credentials in raft.secret: {text!r}. Check the secret's "
+                "username and password, and grant the user the root role (etcdctl user grant-role "
+                "NAME root)."
             )

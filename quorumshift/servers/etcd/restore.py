@@ -13,13 +13,16 @@ from quorumshift.servers.restore import FILE, Target
 _NAME, _CLUSTER, _URLS = "name", "initial-cluster", "initial-advertise-peer-urls"
 _IDENTITY = (_NAME, _CLUSTER, _URLS)
 _TOKEN, _DATA, _WAL = "initial-cluster-token", "data-dir", "wal-dir"
-_CLIENTS = ManualStep("Restart the clients that watch or cache keys: the revision has gone back.")
+_CLIENTS = ManualStep(
+    "Restart any clients that watch or cache keys, because etcd is now at an earlier revision."
+)
 # The restore compares a member's advertised URLs with its entries in --initial-cluster. Since 3.5.6
 # it resolves them only if their texts differ (`urlsEqual` in etcd's `pkg/netutil/netutil.go`).
 _CHECK_TOOL = ManualStep(
-    "Get an etcdutl of your etcd's minor version, and at least 3.5.6, also for an older etcd: "
-    "https://github.com/etcd-io/etcd/releases. Earlier ones fail, because a stopped node's name "
-    "does not resolve. Go on only if this prints a version where you will restore.",
+    "Download etcdutl for your etcd minor version from https://github.com/etcd-io/etcd/releases. "
+    "Use at least 3.5.6, even if your etcd is older: earlier versions fail because a stopped "
+    "node's name does not resolve. Run this on the machine where you will restore, and continue "
+    "only if it prints a version.",
     (r"etcdutl version | grep '^etcdutl' | grep -v ' 3\.5\.[0-5]$'",),
 )
 
@@ -28,14 +31,15 @@ def steps(target: Target) -> list[ManualStep]:
     """Each member gets a new data directory while none runs."""
     if not target.containers:
         text = (
-            "Have one new task fetch the file, and run this before it starts etcd as the only "
-            "member. The other tasks then join it."
+            "In one new task, download the snapshot and run this command, then start etcd as the "
+            "only member. The other tasks will join it."
         )
         return [ManualStep(text, _commands({}, target.stamp)), _CLIENTS]
     on_volumes = (
         ManualStep(
-            f"As root, where the volume of {service} is mounted as in its task, and {FILE} is at "
-            "hand, run this. It moves the old data aside. Go on only if it succeeds.",
+            f"Mount the volume for {service} at the same path as in its task, then run this as "
+            f"root in the directory that contains {FILE}. The command moves the old data aside. "
+            "Continue only if it succeeds.",
             _commands(container, target.stamp),
         )
         for service, container in target.containers.items()
@@ -95,7 +99,7 @@ def _word(option: str, given: Mapping[str, str]) -> str:
     is_relative = option in (_DATA, _WAL) and not value.startswith("/")
     if not value or is_relative or re.search("[$`]", value):
         source = _variable(_CLUSTER) if option == _URLS else "the task"
-        return f'"${{{_variable(option)}:?set it as in {source}}}"'
+        return f'"${{{_variable(option)}:?set this to match {source}}}"'
     return shlex.quote(value)
 
 

@@ -27,7 +27,7 @@ _NO_LEADER = "etcdserver: no leader"
 _ALARM = re.compile(r"(?:memberID:(\d+) +)?alarm:(\w+)")
 """The protobuf library of 3.7 writes one space or two, by a hash of the binary. The id 0 is left
 out: the alarm then is the whole cluster's."""
-_NO_ROOM = "has the alarm NOSPACE: its database is larger than --quota-backend-bytes"
+_NO_ROOM = "has a NOSPACE alarm because its database exceeds --quota-backend-bytes"
 _REMEDIES = {
     "NOSPACE": "its space is used up; compact and defragment, then `etcdctl alarm disarm`",
     "CORRUPT": "its data differ from the others'; replace that member, then `etcdctl alarm disarm`",
@@ -70,7 +70,7 @@ def read_status(
     the end of its log; its ``raftTerm`` is the term of the last entry that it has applied."""
     header = status.get("header")
     if not isinstance(header, dict) or not number(header.get("member_id")):
-        raise ValueError("the answer is not an etcd's status")
+        raise ValueError("the response is not a valid etcd status")
     leader = number(status.get("leader"))
     own = str(number(header["member_id"]))
     report = Report(
@@ -95,7 +95,7 @@ def _alarms(errors: Any) -> tuple[str, ...]:
     if errors is None:
         return ()
     if not isinstance(errors, list):
-        raise ValueError("the errors of a status are not a list")
+        raise ValueError("the errors field in the status is not a list")
     found = []
     for text in (str(error)[:LONGEST_TEXT] for error in errors):
         if alarm := _ALARM.match(text):
@@ -117,7 +117,7 @@ def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[R
     started has no name and no client URL. ``peers``: the nodes that go by another address."""
     listed = body.get("members")
     if not isinstance(listed, list) or not listed:
-        raise ValueError("the answer holds no member list")
+        raise ValueError("the response contains no member list")
     members = []
     for entry in listed:
         urls = entry.get("peerURLs") if isinstance(entry, dict) else None
@@ -125,7 +125,7 @@ def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[R
         host = url.hostname
         raft_id = number(entry.get("ID")) if host else 0
         if not host or not raft_id:
-            raise ValueError("a member without id or peer URL")
+            raise ValueError("a member has no ID or peer URL")
         role = RaftRole.LEARNER if entry.get("isLearner") else RaftRole.VOTER
         replica = role is RaftRole.LEARNER and _REPLICA in str(entry.get("name"))
         address = ip_address(host) or host

@@ -65,27 +65,27 @@ class Http(ServerKind):
         from quorumshift.servers.http.control import HttpRaft
         from quorumshift.servers.http.mapped import MappedRaft
 
-        own = "an address of its own, such as 127.0.0.4"
+        own = "its own IP address, such as 127.0.0.4"
         if has_port(nodes.spare):
             raise InvalidRequest(
-                f"--spare {options.spare} shares its address with a member, but an admission "
-                f"names only the address; give the spare node {own}"
+                f"--spare {options.spare} has the same IP address as a member, but new members "
+                f"are added by IP address only. Give the spare node {own}"
             )
         if not options.api:
             capabilities = self.capabilities(options.without)
             return HttpRaft(nodes.port, access, dialect=capabilities), NodeApi()
         raft = load_raft(options.api)
         if not raft.http:
-            raise InvalidRequest(f"--api needs a file with [raft.http]: {PAGE}")
+            raise InvalidRequest(f"--api requires a file with a [raft.http] table. See {PAGE}")
         calls = (raft.http.get(change, "") for change in ("promote", "remove", "transfer"))
         by_address = any("{address}" in call for call in calls)
         if options.change and by_address and any(map(has_port, nodes.addresses)):
             raise InvalidRequest(
-                f"--change: [raft.http] names members by {{address}}; give each node {own}, and "
-                "all the same port"
+                "cannot use --change, because [raft.http] identifies members by {address}. Give "
+                f"each node {own}, and use the same port for all nodes"
             )
         api = AdminApi(raft.http, (*raft.without, *options.without))
-        remedy = f"map these in [raft.http] if the API has them; if not, read {PAGE}"
+        remedy = f"add these to [raft.http] if your API provides them. Otherwise, see {PAGE}"
         client = MappedRaft(api, nodes.port, access, dialect=self.capabilities(api.without))
         return client, NodeApi(PAGE, PAGE, api.gaps(), remedy)
 

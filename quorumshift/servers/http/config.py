@@ -31,23 +31,27 @@ _OF_A_MEMBER = ("member_id", "member_address", "member_votes")
 _CHANGES = ("admit", "promote", "remove", "transfer")
 _TO_READ = ("status", "leader", "last_index", "applied_index", "members", *_OF_A_MEMBER)
 _TO_HAND_OVER = {
-    "id": "a new task at the address of a lost voter would be taken for that voter",
-    "cluster": "a task that bootstrapped a cluster of its own would be taken for a member",
-    "term": "nobody can tell whether the leader has been replaced",
-    "committed": "the member list may be one that never comes into force",
-    "admit": "nodes join when they like, and cannot be brought back for a rollback",
-    "promote": "new nodes vote before anybody has tried them, or never",
-    "remove": "the old votes would stay when their tasks stop",
-    "transfer": "leadership cannot be moved to a new voter",
+    "id": "a new task that reuses a lost voter's address would be mistaken for that voter",
+    "cluster": "a task that formed a separate cluster would be mistaken for a member",
+    "term": "a leader change cannot be detected",
+    "committed": "the member list may include changes that are never committed",
+    "admit": "nodes can join at any time, and cannot be added back during a rollback",
+    "promote": "new nodes either vote before they are tested or never become voters",
+    "remove": "old nodes would remain voters after their tasks stop",
+    "transfer": "leadership cannot be transferred to a new voter",
 }
 """Key → what would go wrong without it."""
 _CALL_OF = {LEARNERS: "promote", TRANSFER: "transfer"}
 _FORMS = {
     "status": (PATH, 'a path, such as "/status"'),
-    **dict.fromkeys(FACTS, (f"({PATH})?{POINTER}", 'like "#/raft/term" or "/nodes#/list"')),
-    **dict.fromkeys(_OF_A_MEMBER, (POINTER, 'a pointer into one member, such as "#/id"')),
-    **dict.fromkeys(_CHANGES, (CHANGE, """like 'POST /promote {"id": "{id}"}'""")),
-    "never": (r"[45]\d\d( [45]\d\d)*", 'HTTP statuses, such as "400 409"'),
+    **dict.fromkeys(
+        FACTS, (f"({PATH})?{POINTER}", 'a JSON pointer, such as "#/raft/term" or "/nodes#/list"')
+    ),
+    **dict.fromkeys(
+        _OF_A_MEMBER, (POINTER, 'a JSON pointer within a member entry, such as "#/id"')
+    ),
+    **dict.fromkeys(_CHANGES, (CHANGE, 'a request, such as \'POST /promote {"id": "{id}"}\'')),
+    "never": (r"[45]\d\d( [45]\d\d)*", 'HTTP status codes, such as "400 409"'),
 }
 
 
@@ -64,21 +68,21 @@ class AdminApi:
     def mistakes(self) -> Iterator[tuple[str, str]]:
         """Yield each key that is missing or malformed, and the rest of a sentence about it."""
         for name in sorted(self.table.keys() - _FORMS.keys()):
-            yield name, f"is not a name that is allowed here; allowed: {'|'.join(_FORMS)}"
+            yield name, f"is not a valid key. Valid keys: {'|'.join(_FORMS)}"
         for name, (pattern, form) in _FORMS.items():
             text = self.table.get(name)
             if text is None:
                 if name in _TO_READ:
-                    yield name, f"is missing; it must be {form}"
+                    yield name, f"is missing. Set it to {form}"
             elif not re.fullmatch(pattern, PLACEHOLDER.sub("1", text)):
                 yield name, f"must be {form}"
             elif name in _CHANGES:
                 if not PLACEHOLDER.search(text):
-                    yield name, "must say which node is meant, with {id} or {address}"
+                    yield name, "must identify the node with {id} or {address}"
                 try:
                     self.request(name, "1", "10.0.0.1")
                 except ValueError:
-                    yield name, "has a body that is not JSON"
+                    yield name, "has a request body that is not valid JSON"
 
     def gaps(self) -> tuple[str, ...]:
         """Return the reasons why a handover through this API is unsafe; empty: it is safe. A
@@ -86,15 +90,17 @@ class AdminApi:
         if self.static:
             return ()
         covered = {*self.table, *(_CALL_OF[one] for one in self.without)}
-        found = [f"no `{key}`: {why}" for key, why in _TO_HAND_OVER.items() if key not in covered]
+        found = [
+            f"without `{key}`, {why}" for key, why in _TO_HAND_OVER.items() if key not in covered
+        ]
         if apart := [
             f"`{key}`"
             for key in _OF_ONE_MOMENT
             if key in self.table and self.path(key) != self.table["status"]
         ]:
             found.append(
-                f"{and_list(apart)} not in the answer of `status`: two answers may be of two "
-                "moments, or of two nodes"
+                f"{and_list(apart)} must be in the `status` response, because separate responses "
+                "could come from different times or nodes"
             )
         return tuple(found)
 
@@ -131,8 +137,9 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     if raft.without and voters < least and configuration.membership != STATIC:
         origin.refuse(
             "raft.without",
-            f"needs at least {least} voters for a tolerance of {raft.tolerance}, not {voters}: "
-            "during a handover one vote does not count. Raise service.desired_count",
+            f"requires at least {least} voters for a tolerance of {raft.tolerance} (got "
+            f"{voters}), because one voter does not count during a handover. Raise "
+            "service.desired_count",
         )
 
 
@@ -141,29 +148,29 @@ def _check_admin_api(configuration: Configuration, origin: Origin) -> None:
     if gaps := AdminApi(raft.http, raft.without, configuration.membership == STATIC).gaps():
         origin.refuse(
             "raft.http",
-            f"is not enough for a safe handover: {'; '.join(gaps)}. {PAGE} says what to do. As it "
-            f"is, it needs {STATIC_NEEDS}",
+            f"does not support a safe handover: {'; '.join(gaps)}. See {PAGE} to fix this. The "
+            f"current mapping requires {STATIC_NEEDS}",
         )
     if "transfer" not in raft.http and TRANSFER not in raft.without:
         origin.refuse(
             "raft.http.transfer",
-            f'is missing; if the server has no such call, add "{TRANSFER}" to raft.without: the '
-            "leader's restart then costs an election",
+            f'is missing. If the server cannot transfer leadership, add "{TRANSFER}" to '
+            "raft.without. Restarting the leader will then trigger an election",
         )
     room = MOST_CHARACTERS - sum(map(length_of, configuration.checks))
     if (length := len(json.dumps(dict(raft.http)))) > room:
         origin.refuse(
             "raft.http",
-            f"may have {room} characters, not {length}: it shares the 4 KB of a function's "
-            "environment variables with [[checks]]. Shorten one of them",
+            f"is too long ({length} characters, limit {room}). It shares Lambda's 4 KB "
+            "environment variable limit with [[checks]], so shorten one of them",
         )
 
 
 KEYS = OwnKeys(
     exclusive={
-        "raft.without": "the capabilities of the other server kinds are known",
-        "raft.tls": "the other server kinds connect without TLS",
-        "raft.secret": "the other server kinds take no credentials",
+        "raft.without": "the other dialects have fixed capabilities",
+        "raft.tls": "this dialect does not support TLS",
+        "raft.secret": "this dialect does not use credentials",
     },
     check=_check,
     check_readable=_check_readable,

@@ -85,8 +85,7 @@ UNKNOWN_CALLS = (
 STRANGERS = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
 """The HTTP statuses of a node that rejects our credentials."""
 TOKEN = (
-    "Correct the token in the nodes' secret (raft.secret); `quorumshift raft check` takes it from "
-    "QUORUMSHIFT_RAFT_TOKEN"
+    "Check the token in raft.secret (`quorumshift raft check` reads it from QUORUMSHIFT_RAFT_TOKEN)"
 )
 _DONE = range(200, 300)
 _NOT_YET = (http.client.TOO_EARLY, http.client.TOO_MANY_REQUESTS, http.client.SERVICE_UNAVAILABLE)
@@ -149,7 +148,7 @@ class HttpRaft(Changes):
         """Make the node at ``address`` a learner; a voter, if the Raft has no learners."""
         role = "learner" if self.dialect.learners_at_a_time else "voter"
         change = Change(
-            what=f"admit {address} as a {role}",
+            what=f"add {address} as a {role}",
             path=MEMBERS,
             body={"address": address},
             done=shows(lambda members: address in {one.address for one in members}),
@@ -212,9 +211,12 @@ class HttpRaft(Changes):
         confirmed it, or a quorum of the voters that it names must follow it in its term after it
         has sent the list."""
         if not leader.settled:
-            return f"{leader.address} leads, and says that its list is not committed"
+            return f"the leader {leader.address} reports that its member list is not committed"
         if leader.confirmed is not None:
-            no = f"{leader.address} leads, and says that no quorum has confirmed it"
+            no = (
+                f"the leader {leader.address} reports that a quorum has not confirmed its "
+                "leadership"
+            )
             return "" if leader.confirmed else no
         voters = voters_of(leader.members or ())
         where = _addresses(leader) | {one.report.raft_id: one.address for one in statuses}
@@ -228,7 +230,10 @@ class HttpRaft(Changes):
         count = len(follow & voters)
         if voters and count >= quorum(len(voters)):
             return ""
-        return f"{count} of {len(voters)} voters follow {leader.address}, which says that it leads"
+        return (
+            f"{leader.address} claims to be the leader, but only {count} of {len(voters)} voters "
+            "follow it"
+        )
 
     def _ask(self, address: str) -> HttpStatus | NoStatus:
         return self._status(address, self._timeout)
@@ -265,7 +270,7 @@ class HttpRaft(Changes):
         if not response.ok:
             refuses = response.status in (*STRANGERS, *UNKNOWN_CALLS)
             return NoStatus(
-                f"{address} answered {response}", refused=response.status if refuses else 0
+                f"{address} returned {response}", refused=response.status if refuses else 0
             )
         return read_status(address, response.body)
 
@@ -313,16 +318,18 @@ def _unsupported(statuses: Sequence[HttpStatus]) -> Iterator[str]:
     """Yield a sentence, with its remedy, for each trait that makes a handover unsafe."""
     if several := [one.address for one in statuses if one.groups > 1]:
         yield (
-            f"There are several Raft groups on {', '.join(several)}. A handover moves the votes of "
-            "one group, and the others would lose their quorum when the old tasks end. Give each "
-            "group a service of its own, or replace the tasks one at a time without quorumshift."
+            f"Found multiple Raft groups on {', '.join(several)}. A handover moves only one "
+            "group's votes, so the other groups would lose quorum when the old tasks stop. Run "
+            "each group in its own service, or replace the tasks one at a time without "
+            "quorumshift."
         )
     # A witness that was removed may list itself for ever, so only a leader's list counts.
     leaders = [one for one in statuses if one.report.leader == one.report.raft_id]
     for address in sorted({at for one in leaders for at in one.witnesses}):
         yield (
-            f"{address} is a witness: it votes without the data, and a handover counts on a copy "
-            "with every vote. Make it a full voter, or remove it from the Raft configuration."
+            f"{address} is a witness (a voter that stores no data), but a handover requires every "
+            "voter to have the data. Make it a full voter, or remove it from the Raft "
+            "configuration."
         )
 
 
@@ -333,8 +340,8 @@ def _refusals(unreachable: Sequence[NoStatus]) -> tuple[str, ...]:
         return (f"{why}. {TOKEN}.",)
     if unknown := [one.why for one in unreachable if one.refused]:
         return (
-            f"{unknown[0]}: it does not know {STATUS}. The kind http needs the calls in "
-            "docs/raft-over-http.yaml on raft.port; `quorumshift raft check` tests them.",
+            f"{unknown[0]}, so it does not implement {STATUS}. The http dialect requires the API "
+            "in docs/raft-over-http.yaml on raft.port. Test it with `quorumshift raft check`.",
         )
     return ()
 
@@ -360,7 +367,9 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
     wrong, also for a node that is no member yet."""
     members = _members(body, local=endpoint(address)[0] == LOCALHOST)
     if not members:
-        raise ValueError("it knows no members: it waits to be admitted, or has just been")
+        raise ValueError(
+            "the node's member list is empty (it is waiting to join, or was only just added)"
+        )
     raft_id = _text(body, "id")
     roles = {one.raft_id: one.role for one in members}
     learns = roles.get(raft_id) is RaftRole.LEARNER
@@ -379,10 +388,10 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
     )
     confirmed = body.get("confirmed")
     if confirmed is not None and not isinstance(confirmed, bool):
-        raise ValueError("`confirmed` is not true or false")
+        raise ValueError("`confirmed` must be true or false")
     settled = body.get("membersCommitted")
     if not isinstance(settled, bool):
-        raise ValueError("`membersCommitted` is not true or false")
+        raise ValueError("`membersCommitted` must be true or false")
     groups = _number(body, "groups") if "groups" in body else 1
     witnesses = tuple(one["address"] for one in body["members"] if one["role"] == "witness")
     listed = None if learns else members
@@ -393,40 +402,40 @@ def _members(body: Mapping[str, Any], *, local: bool) -> tuple[RaftMember, ...]:
     """``local``: the node runs on this machine, so ``localhost`` says where a member is."""
     listed = body.get("members")
     if not isinstance(listed, list):
-        raise ValueError("its status has no list `members`")
+        raise ValueError("the status response has no `members` list")
     found = []
     for entry in listed:
         role = entry.get("role") if isinstance(entry, dict) else None
         if not isinstance(role, str) or role not in ROLES:
-            raise ValueError("the role of a member is not voter or learner")
+            raise ValueError("a member's role must be voter or learner")
         host = _text(entry, "address")
         address = LOCALHOST if local and host == "localhost" else ip_address(host)
         if address is None:
-            raise ValueError(f"the address of a member is {host!r}, and not an IP address")
+            raise ValueError(f"member address {host!r} is not an IP address")
         found.append(RaftMember(_text(entry, "id"), address, ROLES[role], role == "replica"))
     if len({one.raft_id for one in found}) < len(found):
-        raise ValueError("two members have the same id")
+        raise ValueError("two members have the same ID")
     return tuple(found)
 
 
 def _alarms(body: Mapping[str, Any]) -> tuple[str, ...]:
     reported = body.get("alarms", [])
     if not isinstance(reported, list):
-        raise ValueError("`alarms` is not a list")
+        raise ValueError("`alarms` must be a list")
     return tuple(str(one)[:LONGEST_TEXT] for one in reported)
 
 
 def _text(body: Mapping[str, Any], key: str) -> str:
     value = body.get(key)
     if not isinstance(value, str) or not value or len(value) > LONGEST_TEXT:
-        raise ValueError(f"`{key}` is not a text of 1 to {LONGEST_TEXT} characters")
+        raise ValueError(f"`{key}` must be a string of 1 to {LONGEST_TEXT} characters")
     return value
 
 
 def _number(body: Mapping[str, Any], key: str) -> int:
     value = body.get(key)
     if not isinstance(value, int) or isinstance(value, bool) or value < 0:
-        raise ValueError(f"`{key}` is not a whole number")
+        raise ValueError(f"`{key}` must be a non-negative integer")
     return value
 
 
@@ -437,9 +446,12 @@ def is_done(change: Change, address: str, response: JsonResponse) -> bool:
     """
     if response.status in _DONE:
         return True
-    seen = f"Cannot {change.what}: {address} answered {response}"
+    seen = f"Cannot {change.what}: {address} returned {response}"
     if response.status == http.client.CONFLICT:
-        raise ChangeRefused(f"{seen}, a final refusal (503 asks for a retry). {READ_THE_LOG}")
+        raise ChangeRefused(
+            f"{seen}, which is a permanent rejection (a node returns 503 to request a retry). "
+            f"{READ_THE_LOG}"
+        )
     if response.status in _NOT_YET:
         raise Transient(f"{seen}. {LOOK_AGAIN}")
     if response.status in STRANGERS:
@@ -447,8 +459,8 @@ def is_done(change: Change, address: str, response: JsonResponse) -> bool:
     if response.status in UNKNOWN_CALLS:
         call = f"{change.method} {change.path}"
         raise ChangeRefused(
-            f"{seen}, which means that it does not know the call {call} "
-            "(docs/raft-over-http.yaml). If only the member is unknown, it must say 204 to a "
-            "removal and 409 to anything else"
+            f"{seen}, which means that it does not implement {call} (docs/raft-over-http.yaml). "
+            "For an unknown member, the server must return 204 for a removal and 409 for any "
+            "other change"
         )
     return False

@@ -40,10 +40,10 @@ _ROLES = {
     **dict.fromkeys(("false", "learner", "nonvoter", "non-voter"), "learner"),
 }
 _WHAT = {
-    "admit": "admit {}",
+    "admit": "add {} to the cluster",
     "promote": "promote member {}",
     "remove": "remove member {}",
-    "transfer": "move leadership to member {}",
+    "transfer": "transfer leadership to member {}",
 }
 
 
@@ -74,27 +74,31 @@ class MappedRaft(HttpRaft):
     def _change(self, kind: str, whom: str, via: Sequence[str]) -> None:
         what = _WHAT[kind].format(whom)
         if self._api.static and kind != "transfer":
-            raise ChangeRefused(f"Cannot {what}: with static membership the members are only read")
+            raise ChangeRefused(
+                f"Cannot {what}: the member list is read-only with static membership"
+            )
         view = self.observe(via)
         if _shows(view, kind, whom):
             return
         if kind not in self._api.table:
-            raise ChangeRefused(f"Cannot {what}: the API has no such call. Add raft.http.{kind}")
+            raise ChangeRefused(
+                f"Cannot {what}: no request is configured for this change. Set raft.http.{kind}"
+            )
         _, leader = find(leader_of(view), view)
         if view.membership is not Membership.CONFIRMED or not leader:
-            asked = ", ".join(via) or "nobody"
-            raise Transient(f"Cannot {what} (asked: {asked}): {no_leader(view)} {LOOK_AGAIN}")
+            asked = ", ".join(via) or "no nodes"
+            raise Transient(f"Cannot {what} (queried {asked}): {no_leader(view)} {LOOK_AGAIN}")
         node = self._newcomer(whom) if kind == "admit" else self._member(kind, whom, view)
         try:
             method, path, body = self._api.request(kind, *node)
         except ValueError:
             raise ChangeRefused(
-                f"Cannot {what}: with its id the body is not JSON. Put {{id}} in quotes in "
-                f"raft.http.{kind}"
+                f"Cannot {what}: inserting the member ID makes the request body invalid JSON. Put "
+                f"{{id}} in quotes in raft.http.{kind}"
             ) from None
         try:
             response = self._call(method, leader, path, body, self._timeout)
-            status, outcome = response.status, f"{leader} answered {response} to {method} {path}"
+            status, outcome = response.status, f"{leader} returned {response} for {method} {path}"
         except (NotSent, NoReply) as error:
             status, outcome = 0, f"{leader}: {error}"
         if _shows(self.observe([*via, leader]), kind, whom):
@@ -102,10 +106,12 @@ class MappedRaft(HttpRaft):
         if status in STRANGERS:
             raise ChangeRefused(f"Cannot {what}: {outcome}. {TOKEN}")
         if status in UNKNOWN_CALLS:
-            raise ChangeRefused(f"Cannot {what}: {outcome}. Correct raft.http.{kind}")
+            raise ChangeRefused(f"Cannot {what}: {outcome}. Fix raft.http.{kind}")
         if self._api.means_never(status):
             raise ChangeRefused(f"Cannot {what}: {outcome}. {READ_THE_LOG}")
-        raise Transient(f"Cannot {what}: {outcome}, and the cluster does not show it. {LOOK_AGAIN}")
+        raise Transient(
+            f"Cannot {what}: {outcome}, and the change is not visible in the cluster. {LOOK_AGAIN}"
+        )
 
     def _newcomer(self, address: str) -> tuple[str, str]:
         """Id and address of a node that is no member. Raises ``Transient``."""
@@ -115,10 +121,11 @@ class MappedRaft(HttpRaft):
             response = self._call("GET", address, self._api.path("id"), {}, self._timeout)
             raft_id = _name(self._api.pick("id", response.body))
             if not (raft_id and isinstance(raft_id, str)):
-                raise ValueError("it has none yet")
+                raise ValueError("no ID assigned yet")
         except (NotSent, NoReply, ValueError) as error:
             raise Transient(
-                f"Cannot admit {address}: it does not report its id ({error}). {LOOK_AGAIN}"
+                f"Cannot add {address} to the cluster: the node did not report its ID ({error}). "
+                f"{LOOK_AGAIN}"
             ) from None
         return raft_id, address
 
@@ -127,19 +134,21 @@ class MappedRaft(HttpRaft):
         what = _WHAT[kind].format(raft_id)
         address = next((one.address for one in view.members if one.raft_id == raft_id), None)
         if address is None:
-            raise ChangeRefused(f"Cannot {what}: there is no such member. {READ_THE_LOG}")
+            raise ChangeRefused(f"Cannot {what}: member not found. {READ_THE_LOG}")
         if kind == "remove":
             refuse_if_leader(what, raft_id, view)
         if kind == "transfer" and raft_id not in voters_of(view.members):
-            raise ChangeRefused(f"Cannot {what}: it is no voter. Promote it first")
+            raise ChangeRefused(f"Cannot {what}: the member is not a voter. Promote it first")
         shared = sum(one.address == address for one in view.members) > 1
         if shared and "{id}" not in self._api.table[kind]:
             raise ChangeRefused(
-                f"Cannot {what}: another member has the address {address} too. Name the member "
-                f"with {{id}} in raft.http.{kind}"
+                f"Cannot {what}: another member also has the address {address}. Use {{id}} in "
+                f"raft.http.{kind} to identify the member"
             )
         if kind != "remove" and (why := self.why_unreachable(address)):
-            behind = f"Cannot {what}: it is not known to be in sync ({why}). {LOOK_AGAIN}"
+            behind = (
+                f"Cannot {what}: could not verify that the member is in sync ({why}). {LOOK_AGAIN}"
+            )
             raise Transient(stalls(what, why) if kind == "transfer" else behind)
         return raft_id, address
 
@@ -151,7 +160,7 @@ class MappedRaft(HttpRaft):
             response = self._call("GET", address, path, {}, deadline.remaining())
             if not response.ok:
                 refused = response.status if response.status in STRANGERS else 0
-                return NoStatus(f"{address} answered {response} to GET {path}", refused=refused)
+                return NoStatus(f"{address} returned {response} for GET {path}", refused=refused)
             answers[path] = response.body
         facts = {fact: api.pick(fact, answers[path]) for fact, path in paths.items()}
         return read_status(address, as_agreed(api, address, facts))
@@ -164,7 +173,7 @@ def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str
     unless the membership is static.
     """
     if not isinstance(facts["members"], list):
-        raise ValueError("raft.http.members points at no list")
+        raise ValueError("raft.http.members must point to a list")
     members = [
         {
             "id": _name(api.pick("member_id", one)),
@@ -202,7 +211,7 @@ def _committed(value: Any, applied: Any) -> bool:
     if isinstance(value, bool):
         return value
     if not (isinstance(value, int) and value > 0):
-        raise ValueError("raft.http.committed points at neither true, false, nor an index above 0")
+        raise ValueError("raft.http.committed must point to true, false or an index above 0")
     return isinstance(applied, int) and value <= applied
 
 
@@ -236,8 +245,8 @@ def _role(value: Any) -> str:
     word = str(value).lower()
     if word not in _ROLES:
         raise ValueError(
-            f"raft.http.member_votes points at {word[:LONGEST_TEXT]!r}, which is none of "
-            f"{', '.join(_ROLES)}"
+            f"raft.http.member_votes points to {word[:LONGEST_TEXT]!r}, but the value must be one "
+            f"of {', '.join(_ROLES)}"
         )
     return _ROLES[word]
 

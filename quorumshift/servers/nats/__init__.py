@@ -68,13 +68,15 @@ class Nats(ServerKind):
     ) -> tuple[CheckedRaft, NodeApi]:
         if nodes.spare:
             raise InvalidRequest(
-                "--spare does not work with NATS: a server joins as soon as it runs, and cannot "
-                "join again after its removal"
+                "--spare is not supported for NATS, because a server joins as soon as it starts "
+                "and cannot rejoin after it is removed"
             )
         try:
             from quorumshift.servers.nats.client import NatsClient
         except ImportError:
-            raise InvalidRequest("--dialect nats needs a library: pip install nats-py") from None
+            raise InvalidRequest(
+                "--dialect nats requires the NATS client library: pip install nats-py"
+            ) from None
         from quorumshift.servers.nats.control import NatsRaft
 
         client, trailing = NatsClient(nodes.port, access), Policy().trailing_entries

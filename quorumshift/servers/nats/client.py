@@ -188,9 +188,9 @@ class NatsClient:
             cause, greeted = (*reported, error)[0], bool(connection._server_info)
             status = self._why(address, cause, greeted=greeted, signed_in=signed_in)
             if connection._server_info.get("tls_required") and not self.access.speaks_tls:
-                status = NoStatus(f"{address}: it requires TLS", tls_at=address)
+                status = NoStatus(f"{address}: the server requires TLS", tls_at=address)
             if signed_in and isinstance(cause, TimeoutError):
-                status = NoStatus(f"{address}: no reply to a request in {seconds:g} s")
+                status = NoStatus(f"{address}: request timed out after {seconds:g} s")
             mismatch = isinstance(cause, TimeoutError) or _is_plain_text(cause)
             other = self.access.speaks_tls and mismatch and not greeted
             raise NoAnswerError(status, other_handshake=other) from None
@@ -206,25 +206,30 @@ class NatsClient:
         if _is_denial(error):
             return NoStatus(f"{address}: {text}", denied=(address, text))
         if isinstance(error, errors.NoRespondersError):
-            text = "nobody answers the request"
-            return NoStatus(f"{address}: {text}", denied=(address, "not of the system account"))
+            text = "no responders for the request"
+            return NoStatus(
+                f"{address}: {text}", denied=(address, "the user is not in the system account")
+            )
         if isinstance(error, ssl.SSLError) and not self.access.speaks_tls:
-            return NoStatus(f"{address}: it requires TLS", tls_at=address)
+            return NoStatus(f"{address}: the server requires TLS", tls_at=address)
         if isinstance(error, ssl.SSLCertVerificationError):
-            why = f"{address}: its certificate is not trusted ({error.verify_message})"
+            why = f"{address}: the server's certificate is not trusted ({error.verify_message})"
             return NoStatus(why, untrusted=address)
         if isinstance(error, TimeoutError):
             hint = ""
             if greeted:
-                hint = " to our sign-in (with auth_callout, list our user in auth_users)"
+                hint = " during login (if you use auth_callout, add the user to auth_users)"
             elif not self.access.speaks_tls:
-                hint = " (a server with handshake_first answers only to TLS)"
-            return NoStatus(f"{address}: no answer in {self.timeout:g} s{hint}")
+                hint = " (a server with handshake_first only responds to TLS)"
+            return NoStatus(f"{address}: timed out after {self.timeout:g} s{hint}")
         if isinstance(error, ConnectionError) and greeted and not signed_in:
-            return NoStatus(f"{address}: it greets and hangs up, as it does at max_connections")
+            return NoStatus(
+                f"{address}: the server closed the connection before login (it may have reached "
+                "max_connections)"
+            )
         if isinstance(error, OSError | errors.Error):
             return NoStatus(f"{address}: {text}")
-        return NoStatus(f"{address}: its answer is not understood ({error!r:.{LONGEST_TEXT}})")
+        return NoStatus(f"{address}: could not parse the response ({error!r:.{LONGEST_TEXT}})")
 
 
 def _is_denial(error: Exception) -> bool:

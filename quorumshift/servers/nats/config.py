@@ -20,19 +20,21 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     if not configuration.raft.secret:
         origin.refuse(
             "raft.secret",
-            "is needed: NATS reports its members only to a user of the system account; name a "
-            f"secret with that user's username and password ({MANUAL})",
+            "is required, because NATS only reports its members to a system account user. Set it "
+            f"to a secret that contains that user's username and password ({MANUAL})",
         )
     if configuration.raft.voters != "all":
-        origin.refuse("raft.voters", 'must be "all": every JetStream server votes')
+        origin.refuse("raft.voters", 'must be "all", because every JetStream server is a voter')
 
 
 KEYS = OwnKeys(
     exclusive={
-        "raft.tls": "this server kind connects without TLS",
-        "raft.secret": "this server kind takes no credentials",
+        "raft.tls": "this dialect does not support TLS",
+        "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": CLIENT_PORT, "raft.peer_port": ROUTE_PORT},
     check=_check,
-    drafted=('secret = "NAME/guard" # JSON with a username and password of the system account',),
+    drafted=(
+        'secret = "NAME/guard" # JSON with the username and password of a system account user',
+    ),
 )

@@ -100,30 +100,37 @@ class NatsRaft:
         (found,) = self._client.servers([address], {})
         if isinstance(found, NoStatus):
             return found.why
-        return "" if found.size else f"{address} runs no JetStream in a cluster, or was removed"
+        return (
+            ""
+            if found.size
+            else f"{address} is not running clustered JetStream, or was removed from the cluster"
+        )
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Do nothing, because a server joins by itself. Refuses one that cannot."""
         _, servers = self._observe([address])
         if any(not one.enabled for one in servers):
             raise ChangeRefused(
-                f"Cannot admit {address}: its JetStream is off, as it is after a removal. Stop its "
-                "task; a new one needs a new server_name"
+                f"Cannot add {address} to the cluster: JetStream is disabled there, which happens "
+                "after a server is removed. Stop its task, and use a new server_name for the "
+                "replacement"
             )
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
         """Refuse: NATS has no learners."""
-        raise ChangeRefused(f"Cannot promote member {raft_id}: every member of NATS votes")
+        raise ChangeRefused(
+            f"Cannot promote member {raft_id}: every NATS member is already a voter"
+        )
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Have the meta leader step down, unless it is this member. An old version picks the
         successor itself."""
-        what = f"move leadership to member {raft_id}"
+        what = f"transfer leadership to member {raft_id}"
         cluster = self._confirmed(what, via)
         if not cluster.lists(raft_id):
-            raise ChangeRefused(f"Cannot {what}: it is no member. Look again, then plan anew")
+            raise ChangeRefused(f"Cannot {what}: member not found. Check the current member list")
         if raft_id not in cluster.members:
-            raise Transient(f"Cannot {what}: it does not answer. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what}: the member did not respond. {LOOK_AGAIN}")
         if cluster.leader.raft_id != raft_id:
             aim = {"placement": {"preferred": cluster.members[raft_id].name}}
             aims = cluster.leader.version >= AIMS_LEADERSHIP
@@ -134,7 +141,7 @@ class NatsRaft:
         what = f"move the streams off member {raft_id}"
         cluster = self._confirmed(what, via)
         if raft_id not in cluster.members:
-            raise Transient(f"Cannot {what}: it does not answer. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what}: the member did not respond. {LOOK_AGAIN}")
         server = cluster.members[raft_id]
         self._move(what, cluster, server, must_move(server, managed=self._managed))
 
@@ -147,13 +154,16 @@ class NatsRaft:
         refuse_if_leader(what, raft_id, cluster.view)
         staying = cluster.members.keys() - {raft_id}
         if len(staying) < quorum(len(cluster.view.members) - 1):
-            raise Transient(f"Cannot {what}: too few of the others answer. {LOOK_AGAIN}")
+            raise Transient(
+                f"Cannot {what}: too few of the other members responded to form a quorum. "
+                f"{LOOK_AGAIN}"
+            )
         if server := cluster.members.get(raft_id):
             self._evacuate(what, cluster, server)
         elif self._may_be_connected(raft_id, cluster):
             raise Transient(
-                f"Cannot {what}: it does not answer, but may still be connected, and may have "
-                f"the only copy of a stream. {LOOK_AGAIN}; if it stays so, stop its task"
+                f"Cannot {what}: the member did not respond, but may still be connected and hold "
+                f"the only copy of a stream. {LOOK_AGAIN}. If this persists, stop its task"
             )
         self._request(what, cluster.leader, {REMOVE: {"peer_id": raft_id}})
 
@@ -172,7 +182,7 @@ class NatsRaft:
         if streams := [one for one in server.replicas if not one.consumer]:
             self._move(what, cluster, server, streams)
             names = comma_list(one.title for one in streams[:AT_ONCE])
-            raise Transient(f"Cannot {what} yet: it still has the {names}. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what} yet: the member still hosts {names}. {LOOK_AGAIN}")
         if cluster.view.incomplete:
             raise Transient(f"Cannot {what} yet: {cluster.view.incomplete[0]} {LOOK_AGAIN}")
 
@@ -183,7 +193,7 @@ class NatsRaft:
         until it has caught up, and then drops this server's. The consumers move with it."""
         members = list(cluster.members.values())
         if found := next(obstacles(server, streams, members), None):
-            raise ChangeRefused(f"Cannot {what}: {found.seen}. To go on, {found.fix}")
+            raise ChangeRefused(f"Cannot {what}: {found.seen}. To continue, {found.fix}")
         if moves := next_moves(streams):
             if any(one.wanted > 1 for one in moves):
                 self._require_sound_copies(what, cluster, server)
@@ -251,13 +261,14 @@ class NatsRaft:
         for subject, reply in zip(requests, replies, strict=True):
             if not isinstance(error := reply.get("error"), dict):
                 continue
-            seen = f"Cannot {what}: NATS answered {subject} with {error.get('description')!r}"
+            seen = f"Cannot {what}: NATS returned {error.get('description')!r} for {subject}"
             code = error.get("err_code")
             if code in _NOT_YET or (code, subject) == (_NO_PEERS, STEP_DOWN):
                 raise Transient(f"{seen}. {LOOK_AGAIN}")
             if code == _NO_PEERS:
                 raise ChangeRefused(
-                    f"{seen}. Another server needs the stream's placement tags, room for it, fewer "
-                    "groups than max_ha_assets, and with unique_tag a zone without a replica"
+                    f"{seen}. The move requires another server with the stream's placement tags, "
+                    "enough storage, and fewer Raft groups than max_ha_assets. If unique_tag is "
+                    "set, that server must be in a zone that has no replica yet"
                 )
             raise ChangeRefused(f"{seen}. {READ_THE_LOG}")

@@ -21,9 +21,9 @@ from quorumshift.servers.nats.replies import Messages, Replica, Server
 from quorumshift.servers.nats.versions import COMPARES_CONSUMERS, dotted
 
 _REMEDY = (
-    "If it leads that stream or consumer, run `nats stream cluster step-down` or `nats consumer "
-    "cluster step-down`. Then replace that node; on a volume, stop it and delete that stream's "
-    "directory."
+    "If that node is the stream or consumer leader, run `nats stream cluster step-down` or `nats "
+    "consumer cluster step-down`. Then replace the node. If it has a volume, stop the node and "
+    "delete the stream's directory."
 )
 
 
@@ -80,11 +80,11 @@ class Samples:
     def comparison(self) -> Comparison:
         """Return the result. A majority that holds less than the odd copy decides nothing: it may
         be two new replicas that stayed empty."""
-        what = "messages and sequences of each stream"
+        what = "each stream's message count and sequence numbers"
         if self._consumers:
-            what += ", and acknowledgements of each durable consumer"
+            what += ", and each durable consumer's acknowledgements"
         else:
-            what += f" (consumers cannot be compared before {dotted(COMPARES_CONSUMERS)})"
+            what += f" (comparing consumers requires NATS {dotted(COMPARES_CONSUMERS)} or later)"
         doubtful = [title for title in self.open if self._odd_one_has_more(title)]
         titles = dict.fromkeys((*doubtful, *sorted(self._readings)))
         found = compare(what, (self._readings[title] for title in titles), _REMEDY)
@@ -145,7 +145,7 @@ class Samples:
                 copy = _copy(copies[name], held, name, _unsettled(servers[name], led))
                 samples.setdefault(at, []).append(copy)
             else:
-                unread[at] = "does not answer" if name in silent else "has no copy yet"
+                unread[at] = "did not respond" if name in silent else "has no replica yet"
         read = {self._addresses[name] for name in holders & copies.keys()}
         values, behind = _values({at: samples[at] for at in sorted(read)})
         return Reading(title, values, unread | behind) if values or unread else None
@@ -172,9 +172,9 @@ def _copy(replica: Replica, every: Sequence[Messages], server: str, unsettled: s
 
 def _unsettled(server: Server, led: Replica | None) -> str:
     if led is None:
-        return "has a copy without a leader"
+        return "has a replica with no leader"
     if not led.consumer and len(led.peers) >= led.wanted:
-        return "has a copy of a stream that moves"
+        return "has a replica of a stream that is being moved"
     lags = any(one.name == server.name and not one.current for one in led.peers)
     return "is catching up" if lags or server.unready else ""
 
@@ -189,7 +189,7 @@ def _values(samples: Mapping[str, Sequence[_Copy]]) -> tuple[dict[str, str], dic
         if same := [other for other, one in verdicts.items() if one is _Verdict.SAME]:
             values[at] = values[same[0]]
         elif _Verdict.BEHIND in verdicts.values():
-            unread[at] = f"{own[-1].unsettled or 'is at another point'}, with {own[-1].text}"
+            unread[at] = f"{own[-1].unsettled or 'is at a different position'}, with {own[-1].text}"
         else:
             values[at] = own[-1].text
     return values, unread

@@ -25,9 +25,9 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
         if _NEEDS_QUORUM.search(one.health_command) and expected.raft.port in one.ports:
             checks.fail(
                 f"health check of {one.name}",
-                "it fails while a stream catches up, and on every node when the quorum is lost; "
-                "ECS then stops the tasks, locked or not",
-                "deploy a revision that requests /healthz?js-enabled-only=true",
+                "this check fails while a stream catches up, and fails on every node if the "
+                "quorum is lost. ECS then stops the tasks even if they are locked",
+                "deploy a revision whose health check requests /healthz?js-enabled-only=true",
             )
     for one in definition.described.get("containerDefinitions") or ():
         words = " ".join((*one.get("entryPoint", ()), *one.get("command", ())))
@@ -36,7 +36,8 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
         if managed and expected.raft.port in ports and _FIXED_NAME.search(words):
             checks.fail(
                 "server name",
-                "the command gives every task the same one, and a removed name cannot join again",
-                "give each task a new name with its IP address in it, or keep the data on a volume "
-                'and set cluster.membership = "static"',
+                "the container command gives every task the same server name, but a removed "
+                "server's name cannot be reused",
+                "give each task a unique name that includes its IP address, or store the data on "
+                'a volume and set cluster.membership = "static"',
             )

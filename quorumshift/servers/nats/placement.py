@@ -94,7 +94,10 @@ def over_limit(server: Server) -> str:
     """Return which limit this server has passed, as the rest of a sentence; empty: none."""
     for in_memory, room in server.room.items():
         if room.used > room.limit:
-            return f"holds {room.used:,} bytes, and its {_LIMIT[in_memory]} is {room.limit:,}"
+            return (
+                f"stores {room.used:,} bytes, which exceeds its {_LIMIT[in_memory]} limit of "
+                f"{room.limit:,}"
+            )
     return ""
 
 
@@ -129,10 +132,12 @@ class _Plan:
         target = min(targets, key=lambda s: (self._groups[s.name] * (stream.wanted > 1), -free(s)))
         needed = max(stream.messages.size, stream.max_bytes)
         if needed > free(target):
-            why = f"it needs {needed:,} bytes, and {target.address} has room for {free(target):,}"
+            why = f"it needs {needed:,} bytes, but {target.address} has only {free(target):,} free"
             return _stays(stream, why, f"raise that server's {_LIMIT[stream.in_memory]}")
         if stream.quota and stream.messages.size > stream.quota.free:
-            why = f"one more copy would take its account over {stream.quota.limit:,} bytes"
+            why = (
+                f"another replica would exceed the account's limit of {stream.quota.limit:,} bytes"
+            )
             limit = "max_mem" if stream.in_memory else "max_file"
             return _stays(stream, why, f"raise the account's {limit}")
         self._free[target.name, stream.in_memory] = free(target) - needed
@@ -144,7 +149,7 @@ class _Plan:
         holders = {peer.name for peer in stream.peers}
         found = [one for one in self._others if one.name not in holders]
         if not found:
-            why, fix = "every server has a replica of it", "let ECS start another server first"
+            why, fix = "every server already has a replica", "let ECS start another server first"
             if lone := self._lone.get(_key(stream)):
                 why += f", and only {self._source.address} has its consumer {lone[0].consumer}"
                 fix = f"give that consumer {stream.wanted} replicas"
@@ -153,36 +158,51 @@ class _Plan:
             why = f"the other servers have {_TAKES_NO_STREAM} in their server_tags"
             return _stays(stream, why, "start a server without that tag")
         if not (found := [one for one in found if _matches(stream.tags, one)]):
-            why = f"no other server fits its placement tags {and_list(stream.tags)}"
-            return _stays(stream, why, "start one with such server_tags, or change the placement")
+            why = f"no other server matches its placement tags {and_list(stream.tags)}"
+            return _stays(
+                stream,
+                why,
+                "start a server with matching server_tags, or change the stream's placement",
+            )
         if not self._unique or any(tag.startswith(self._unique) for tag in stream.tags):
             return found
         taken = {self._zone(one) for one in self._others if one.name in holders}
         if not (found := [one for one in found if self._zone(one) not in {"", *taken}]):
-            why = f"unique_tag {self._unique!r} allows one replica in each zone, and none is free"
-            where = self._zone(self._source) or "a zone of its own"
-            return _stays(stream, why, f"have the new task start in {where}")
+            why = (
+                f"unique_tag {self._unique!r} allows one replica per zone, and no server is in an "
+                "unused zone"
+            )
+            where = self._zone(self._source) or "an unused zone"
+            return _stays(stream, why, f"start the new task in {where}")
         return found
 
     def danger(self, stream: Replica, target: Server) -> Obstacle | None:
         """Return what this move would lose, or why it cannot be requested."""
         if "." in stream.account:
-            why = "its account's name has a dot, which the request's subject cannot carry"
-            return _stays(stream, why, "keep the data on volumes")
+            why = (
+                "its account name contains a dot, which is not valid in the move request's subject"
+            )
+            return _stays(stream, why, "store the data on volumes")
         if stream.sealed and stream.messages.count and target.version < COPIES_SEALED:
-            why = f"it is sealed, and nats-server {dotted(target.version)} may leave its copy empty"
+            why = (
+                f"it is sealed, and nats-server {dotted(target.version)} may leave the new "
+                "replica empty"
+            )
             fix = (
-                "copy it into a stream that is not sealed and delete it, or keep the data on "
-                f"volumes; {dotted(COPIES_SEALED)} can move it"
+                "copy the messages to an unsealed stream and delete the sealed one, or store the "
+                f"data on volumes (nats-server {dotted(COPIES_SEALED)} can move sealed streams)"
             )
             return _stays(stream, why, fix)
         lone = self._lone.get(_key(stream), ()) if self._oldest < MOVES_CONSUMERS else ()
         if used := next((one for one in lone if one.progress and one.progress.delivered), None):
             why = (
                 f"its consumer {used.consumer} has one replica, and nats-server "
-                f"{dotted(self._oldest)} may drop its acknowledgements in a move"
+                f"{dotted(self._oldest)} may lose the consumer's acknowledgements during the move"
             )
-            fix = f"give stream and consumer three replicas; {dotted(MOVES_CONSUMERS)} can move it"
+            fix = (
+                "configure three replicas for both the stream and the consumer (nats-server "
+                f"{dotted(MOVES_CONSUMERS)} can move them as they are)"
+            )
             return _stays(stream, why, fix)
         return None
 
@@ -191,7 +211,7 @@ class _Plan:
 
 
 def _stays(stream: Replica, why: str, fix: str) -> Obstacle:
-    return Obstacle(f"the {stream.title} cannot move: {why}", fix)
+    return Obstacle(f"{stream.title} cannot be moved because {why}", fix)
 
 
 def _matches(tags: Sequence[str], server: Server) -> bool:

@@ -67,14 +67,21 @@ def judge_images(container: Mapping[str, Any], serving: Mapping[str, Any]) -> It
 def _change(old: Version, new: Version, *, on_volume: bool) -> Finding:
     seen = dotted(new) if old == new else f"from {dotted(old)} to {dotted(new)}"
     if least := bridge(new, old):
-        fix = f"it cannot read what {dotted(old)} has stored; go back no further than {least}"
+        fix = (
+            f"this version cannot read data written by {dotted(old)}. Do not downgrade below "
+            f"{least}"
+        )
         return Finding("version", seen, fix)
     if least := bridge(old, new):
-        why = "a rollback is not safe" if on_volume else "streams cannot move between them"
-        fix = f"{why}; first deploy {least}, or a later patch of it"
+        why = (
+            "this upgrade cannot be rolled back safely"
+            if on_volume
+            else "streams cannot be moved between these versions"
+        )
+        fix = f"{why}. Deploy {least} or a later patch release first"
         return Finding("version", seen, fix, unsure=on_volume)
     lines = {(old[0], minor) for minor in range(old[1] + 1, new[1])} - {_UNRELEASED}
     if new[:2] < old[:2] or lines:
-        fix = "NATS documents only upgrades to the next minor version; read its upgrade guides"
+        fix = "read the NATS upgrade guides, which only cover upgrades to the next minor version"
         return Finding("version", seen, fix, unsure=True)
     return Finding("version", seen)

@@ -49,8 +49,11 @@ def view_of(answers: Mapping[str, Server | NoStatus], trailing: int, *, managed:
     unsupported = tuple(_unsupported(answering, list(silent.values()), leader))
     reports = {one.address: _report(one, servers, leader, trailing, managed) for one in servers}
     if leader is None:
-        because = "; ".join(one.why for one in silent.values()) or "every server answered"
-        text = f"No server leads the meta group, so none reported the member list ({because})."
+        because = (
+            "; ".join(one.why for one in silent.values())
+            or "all nodes responded to the status request"
+        )
+        text = f"Cannot read the member list: the JetStream meta group has no leader ({because})."
         return RaftView((), Membership.UNKNOWN, reports, (text,), unsupported)
     where = {one.raft_id: one.address for one in answering}
     places = {peer: where.get(peer.raft_id) or _place(peer) for peer in leader.peers}
@@ -64,9 +67,7 @@ def view_of(answers: Mapping[str, Server | NoStatus], trailing: int, *, managed:
         return RaftView(members, Membership.LOCAL, reports, (warning,), unsupported)
     absent = {peer: at for peer, at in places.items() if peer.raft_id not in where}
     unknown = tuple(_unlocated(absent, silent.keys() - set(places.values())))
-    incomplete = _some(
-        list(_incomplete(listed, len(members), trailing)), "There are {} more such findings."
-    )
+    incomplete = _some(list(_incomplete(listed, len(members), trailing)), "{} more not shown.")
     view = RaftView(members, Membership.CONFIRMED, reports, unknown, unsupported)
     return replace(view, incomplete=incomplete, warnings=_warnings(listed, managed))
 
@@ -80,10 +81,10 @@ def meta_leader(servers: Sequence[Server]) -> Server | None:
 def _unconfirmed(leader: Server, listed: Sequence[Server]) -> str:
     size = len(leader.peers) + 1
     if leader.size != size:
-        return f"it lists {size} members and counts {leader.size}"
+        return f"the leader lists {size} members but reports a cluster size of {leader.size}"
     agreeing = {one.name for one in listed if (one.leader, one.size) == (leader.name, size)}
     if len(agreeing) < quorum(size):
-        return f"only {len(agreeing)} of its {size} members follow it and count as many"
+        return f"only {len(agreeing)} of {size} members agree on the leader and the cluster size"
     return ""
 
 
@@ -103,9 +104,9 @@ def _unlocated(absent: Mapping[Peer, str], unmatched: set[str]) -> Iterator[str]
             yield RaftMember(peer.raft_id, place, RaftRole.VOTER).why_not_located()
         elif not peer.offline and peer.silent < HEARD_SECONDS:
             yield (
-                f"The server {peer.name} votes in the meta group, but is no task of the service. "
-                "All JetStream servers must be its tasks, also those that a gateway or leafnodes "
-                "block connects to its domain."
+                f"Server {peer.name} votes in the JetStream meta group, but is not one of the "
+                "service's tasks. Every JetStream server must run in the service, including any "
+                "that join the domain through a gateway or leafnodes block."
             )
 
 
@@ -136,7 +137,7 @@ def _report(
 def _behind(peer: Peer, trailing: int) -> str:
     """Under load a healthy follower is often not ``current``, by an entry or two."""
     if peer.offline or peer.silent >= HEARD_SECONDS:
-        return "is not heard by its leader"
+        return "has lost contact with its leader"
     if peer.current or 0 < peer.lag <= trailing:
         return ""
     return f"is {peer.lag:,} entries behind" if peer.lag else "has not caught up"
@@ -154,14 +155,17 @@ def _incomplete(members: Sequence[Server], size: int, trailing: int) -> Iterator
         if server.unready:
             yield f"{server.address} is not ready: {server.unready}."
     if missing := size - len(members):
-        yield f"Streams may be missing: {missing} of the members did not report theirs."
+        yield (
+            f"The stream list may be incomplete, because {missing} of the members did not report "
+            "their streams."
+        )
 
 
 def _flaw(copies: Mapping[str, Replica], trailing: int) -> str:
     """What a group lacks. ``copies``: by the name of their server."""
     leaders = [name for name, one in copies.items() if one.leader == name]
     if len(leaders) != 1:
-        return f"is led by both {and_list(leaders)}" if leaders else "has no leader"
+        return f"has more than one leader ({and_list(leaders)})" if leaders else "has no leader"
     led = copies[leaders[0]]
     size = len(led.peers) + 1
     # After a removal, NATS puts a durable consumer on all servers of its stream.
@@ -169,7 +173,7 @@ def _flaw(copies: Mapping[str, Replica], trailing: int) -> str:
         return f"has {size} replicas instead of {led.wanted}"
     for peer in led.peers:
         follows = peer.name in copies and copies[peer.name].leader == led.leader
-        if why := _behind(peer, trailing) or ("" if follows else "does not follow its leader"):
+        if why := _behind(peer, trailing) or ("" if follows else "is not following its leader"):
             return f"has a replica on {peer.name} that {why}"
     return ""
 
@@ -177,13 +181,14 @@ def _flaw(copies: Mapping[str, Replica], trailing: int) -> str:
 def _warnings(members: Sequence[Server], managed: bool) -> dict[str, str]:
     warnings = {}
     if alone := {one.title for server in members for one in sole_copies(server, managed=True)}:
-        seen = f"only one server has {and_list(_some(sorted(alone), '{} more'))}"
+        seen = f"there is only one replica of {and_list(_some(sorted(alone), '{} more'))}"
         warnings[seen] = (
-            "it is lost if that task crashes without a volume, so give it three replicas"
+            "configure three replicas. Without a volume, the data is lost if the task that hosts "
+            "it crashes"
         )
     found = (one for server in members for one in foreseen(server, members, managed=managed))
     for one in list(dict.fromkeys(found))[:_MOST_NAMED]:
-        when = " (a deployment without volumes must move it)" if managed else ""
+        when = " (without volumes, a deployment has to move the stream)" if managed else ""
         warnings[one.seen + when] = one.fix
     return warnings
 
@@ -203,7 +208,7 @@ def _some(texts: Sequence[str], rest: str) -> tuple[str, ...]:
 def _too_old(server: Server) -> str:
     if not too_old(server.version):
         return ""
-    return f"runs nats-server {dotted(server.version)}, and {dotted(OLDEST)} or later is needed"
+    return f"runs nats-server {dotted(server.version)}, but {dotted(OLDEST)} or later is required"
 
 
 def _too_new(server: Server, servers: Sequence[Server]) -> str:
@@ -211,8 +216,8 @@ def _too_new(server: Server, servers: Sequence[Server]) -> str:
     if not (needed := bridge(oldest, server.version)):
         return ""
     return (
-        f"runs nats-server {dotted(server.version)}, to which no stream can move from "
-        f"{dotted(oldest)}; first deploy {needed}, or a later patch of it"
+        f"runs nats-server {dotted(server.version)}, which cannot receive streams from "
+        f"{dotted(oldest)}. Deploy {needed} or a later patch release first"
     )
 
 
@@ -225,17 +230,21 @@ def _unsupported(
         yield f"{leader.address} {_too_old(leader)}. Upgrade the cluster without quorumshift first."
     if len({one.cluster for one in servers if one.size}) > 1:
         sides = comma_list(f"{one.address} ({one.cluster})" for one in servers if one.size)
-        yield f"The servers are in different NATS clusters: {sides}. Give all one cluster name."
+        yield (
+            f"The servers are in different NATS clusters: {sides}. Use the same cluster name on "
+            "all of them."
+        )
     if leader:
         return
     yield from tls_troubles(silent)
     if denied := [one.denied for one in silent if any(one.denied)]:
         yield (
-            f"{comma_list(at for at, _ in denied)} refuses our user: {denied[0][1]}. Put a user of "
-            f"the system account into raft.secret, with the rights that {MANUAL} lists. "
-            "With auth_callout, list it in auth_users. With verify_and_map, the certificate must "
-            "name it. Its allowed_connection_types must have STANDARD. NKeys, an operator's JWTs "
-            "and proxy_required are not supported."
+            f"{comma_list((at for at, _ in denied))} rejected the credentials: {denied[0][1]}. "
+            "raft.secret must contain a system account user with the permissions listed in "
+            f"{MANUAL}. If you use auth_callout, add the user to auth_users. If you use "
+            "verify_and_map, the certificate must identify the user. The user's "
+            "allowed_connection_types must include STANDARD. NKeys, operator JWTs and "
+            "proxy_required are not supported."
         )
     if servers and not silent and not any(one.size for one in servers):
-        yield "No server runs JetStream in a cluster. Without it NATS has no quorum to guard."
+        yield "No server is running clustered JetStream, so there is no quorum to guard."

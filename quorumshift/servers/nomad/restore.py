@@ -10,13 +10,13 @@ def steps(target: Target) -> list[ManualStep]:
     """The leader of a running cluster takes the file."""
     return [
         ManualStep(
-            "Let the servers form a cluster, which may be empty. If it is new and has ACLs, get a "
-            "token with `nomad acl bootstrap`. Before Nomad 1.9, first put your copy of "
-            "server/keystore back."
+            "Start the servers and wait for them to form a cluster (an empty one is fine). If the "
+            "cluster is new and uses ACLs, get a token with `nomad acl bootstrap`. On Nomad "
+            "versions before 1.9, restore your backup of server/keystore first."
         ),
         ManualStep(
-            "Set NOMAD_ADDR to a server, and with ACLs NOMAD_TOKEN to a management token. After "
-            "this command the old cluster's tokens count.",
+            "Set NOMAD_ADDR to a server's address. If you use ACLs, set NOMAD_TOKEN to a "
+            "management token. Then run this command, and use the old cluster's tokens afterwards.",
             (f"nomad operator snapshot restore {FILE}",),
         ),
     ]

@@ -21,26 +21,27 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         if database.reader_secret:
             origin.refuse(
                 "database.reader_secret",
-                'is for the functions, which only use a database with discovery.kind = "postgres"',
+                'requires discovery.kind = "postgres". Otherwise, the Lambda functions do not use '
+                "a database",
             )
     elif not database.secret:
         origin.refuse(
             "database.secret",
-            'is missing, but discovery.kind is "postgres"; '
-            'name the secret that says where the database is, or set discovery.kind = "ecs"',
+            'is required when discovery.kind is "postgres". Set it to the secret with the '
+            'database\'s connection details, or set discovery.kind = "ecs"',
         )
     elif not database.region:
         origin.refuse(
             "database.region",
-            'is missing, but discovery.kind is "postgres"; give the region that the nodes write '
-            "into the table's column region",
+            'is required when discovery.kind is "postgres". Set it to the value that the nodes '
+            "write to the region column of the servers table",
         )
 
 
 KEYS = OwnKeys(
     exclusive={
-        "discovery.kind": 'only SnakeTron has the table that "postgres" reads',
-        "database.reader_secret": "only SnakeTron's functions read a database",
+        "discovery.kind": '"postgres" discovery reads SnakeTron\'s servers table',
+        "database.reader_secret": "the Lambda functions only read a database for SnakeTron",
     },
     check=_check,
 )

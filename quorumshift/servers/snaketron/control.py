@@ -48,11 +48,11 @@ TOO_MANY_LEARNERS = "Too many learners"
 ONLY_A_VOTER = "Only a voter can lead"
 
 _NO = {
-    NO_SUCH_MEMBER: "The member list has changed. Look again, then plan anew",
-    TOO_MANY_LEARNERS: "Promote or remove the present learner first",
-    ONLY_A_VOTER: "Promote it first",
+    NO_SUCH_MEMBER: "The member list has changed. Check it before trying again",
+    TOO_MANY_LEARNERS: "Promote or remove the existing learner first",
+    ONLY_A_VOTER: "Promote the node first",
 }
-_WAIT = f"{LOOK_AGAIN}; if it stays so, read that node's log"
+_WAIT = f"{LOOK_AGAIN}. If this persists, check that node's log"
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +119,7 @@ class SnaketronRaft:
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Make the node at ``address`` a learner. Its Raft need not run yet."""
         nodes = self._nodes(via)
-        what = f"admit {address} as a learner"
+        what = f"add {address} as a learner"
         node_id = _id_of(nodes, address, what)
         change = _Change(
             what=what,
@@ -162,7 +162,7 @@ class SnaketronRaft:
         view = nodes.observe()
         if leader_of(view) == raft_id:
             return
-        what = f"move leadership to node {raft_id}"
+        what = f"transfer leadership to node {raft_id}"
         leader, at = find(leader_of(view), view)
         if leader is None:
             raise Transient(f"Cannot {what}: {no_leader(view)} {LOOK_AGAIN}")
@@ -185,9 +185,13 @@ def _until_done(nodes: SnaketronNodes, change: _Change, at: str) -> None:
     end = time.monotonic() + nodes.timeout
     while not change.done(view := nodes.observe()):
         if time.monotonic() > end:
-            leads = f"node {leader} leads" if (leader := leader_of(view)) else "no node leads"
+            leads = (
+                f"node {leader} is the leader"
+                if (leader := leader_of(view))
+                else "there is no leader"
+            )
             raise Transient(
-                f"Cannot {change.what}: {at} answered that it is done, but {leads}. {LOOK_AGAIN}"
+                f"Cannot {change.what}: {at} reported success, but {leads}. {LOOK_AGAIN}"
             )
         time.sleep(_LOOK_EVERY)
 
@@ -203,10 +207,10 @@ def _id_of(nodes: SnaketronNodes, address: str, what: str) -> str:
         return status.raft_id
     if raft_id := nodes.table.raft_id(address):
         return raft_id
-    why = status if isinstance(status, str) else f"{address} does not tell it"
+    why = status if isinstance(status, str) else f"{address} did not report one"
     raise Transient(
-        f"Cannot {what}: its Raft id is not known ({why}; {nodes.rows(address)}). Wait "
-        "until the node has registered itself, then repeat the step"
+        f"Cannot {what}: the node's Raft ID is unknown ({why}; {nodes.rows(address)}). Wait for "
+        "the node to register, then retry"
     )
 
 
@@ -223,7 +227,7 @@ def _make(
             _, leader = find(leader_of(view), view)
             if leader not in ("", *whom) and _ask(nodes, change, [leader], tries):
                 return
-        seen = "; ".join(tries.seen) or "no address to ask"
+        seen = "; ".join(tries.seen) or "no node addresses are known"
         raise Transient(f"Cannot {change.what}: {seen}. {LOOK_AGAIN}")
     except QuorumshiftError:
         if not (tries.unclear or tries.lacking):
@@ -234,8 +238,8 @@ def _make(
         deciding = decides or find(leader_of(view), view)[1]
         if deciding in tries.lacking:
             raise ChangeRefused(
-                f"Cannot {change.what}: {deciding} does not know {change.call.method}. Deploy a "
-                "version of SnakeTron that does (docs/servers/snaketron.md), then start again"
+                f"Cannot {change.what}: {deciding} does not implement {change.call.method}. "
+                "Deploy a SnakeTron version that does (docs/servers/snaketron.md), then try again"
             ) from None
         raise
 
@@ -262,7 +266,7 @@ def _ask(nodes: SnaketronNodes, change: _Change, whom: Sequence[str], tries: _Tr
         if meaning is Meaning.UNKNOWN:
             tries.unclear = True
             raise unclear(change.what, address, reply, repeat=change.repeat)
-        tries.seen.append(f"{address} answered {reply}")
+        tries.seen.append(f"{address} returned {reply}")
         tries.elsewhere = True
     return False
 
@@ -312,4 +316,4 @@ def unclear(
 
 
 def _seen(what: str, address: str, reply: ChangeReply) -> str:
-    return f"Cannot {what}: {address} answered {reply}"
+    return f"Cannot {what}: {address} returned {reply}"

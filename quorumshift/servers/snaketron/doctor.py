@@ -15,7 +15,10 @@ def check_database(checks: Checklist, expected: Expected, facts: Facts, _: Pendi
     if expected.configuration.discovery.kind != FROM_DATABASE:
         return
     if facts[read_observation].value is not None:
-        checks.ok("connection", "the function Observe has read the table of servers")
+        checks.ok("connection", "the Observe Lambda function read the servers table")
     else:
-        why = "only the functions can reach it, and the function Observe has not looked"
+        why = (
+            "only the Lambda functions can reach the database, and there is no result from the "
+            "Observe function"
+        )
         checks.skip(because(why), "connection")

@@ -43,7 +43,7 @@ class DatabaseSecret:
         self._secret = JsonSecret(
             secretsmanager,
             name,
-            whose="the database's secret",
+            whose="the database secret",
             key="database.secret",
             content=", ".join(_KEYS),
         )
@@ -57,9 +57,9 @@ class DatabaseSecret:
         if missing:
             managed = "host" in missing and "password" not in missing
             secret.refuse(
-                f"lacks {', '.join(missing)}",
-                f"write a JSON object with {secret.content} into it"
-                + ("; a secret that RDS manages by itself has no host" if managed else ""),
+                f"is missing {', '.join(missing)}",
+                f"set its value to a JSON object with the keys {secret.content}"
+                + (" (RDS-managed secrets do not include host)" if managed else ""),
             )
         return Credentials(
             host=secret.text(values, "host"),
@@ -166,9 +166,9 @@ def _secured(connection: socket.socket, context: ssl.SSLContext, host: str) -> s
         case b"N":
             raise NoTls
         case b"" | b"E":  # the server could not begin, for instance because of too many clients
-            raise ConnectionResetError("closed before it was secured")
+            raise ConnectionResetError("connection closed before the TLS handshake")
         case other:
-            raise NotPostgres(f"it answered with {other!r}")
+            raise NotPostgres(f"unexpected response {other!r}")
 
 
 class _Wire:
@@ -187,12 +187,12 @@ class _Wire:
     def read(self, size: int) -> bytes:
         """Some bytes, at most ``size``. Unlike a file it raises ``OSError`` at the end."""
         if not 0 <= size <= _MOST_BYTES:
-            raise NotPostgres(f"it announced a message of {size} bytes")
+            raise NotPostgres(f"invalid message length of {size} bytes")
         if size == 0:
             return b""
         if some := self._reader.read(size):
             return some
-        raise ConnectionResetError("closed by the server")
+        raise ConnectionResetError("connection closed by the server")
 
     def write(self, data: bytes) -> None:
         """Keep the bytes until :meth:`flush`."""
@@ -216,17 +216,20 @@ class _Wire:
 
 _MOST_TEXT = 200
 _WRONG_PASSWORD = "28P01"
-_AGAIN = "we ask again"
+_AGAIN = "the query will be retried"
 _ADVICE = {
-    "3D000": "correct dbname in the secret",
+    "3D000": "fix dbname in the secret",
     "42501": "GRANT SELECT ON servers to the secret's user",
-    "42703": "run the service's migrations, or correct dbname in the secret",
-    "42P01": "run the service's migrations, or correct dbname in the secret",
+    "42703": "run the service's migrations, or fix dbname in the secret",
+    "42P01": "run the service's migrations, or fix dbname in the secret",
 }
 _ADVICE_OF_CLASS = {
-    "22": "correct database.region",
-    "25": "servers must be a table, or a view that only reads",
-    "28": "allow the secret's user to connect; on `no encryption` set database.tls = verify-full",
+    "22": "fix database.region",
+    "25": '"servers" must be a table or a read-only view',
+    "28": (
+        "allow the secret's user to connect. If the error is `no encryption`, set database.tls = "
+        "verify-full"
+    ),
 }
 _PERMANENT = frozenset({"0A", "22", "25", "26", "28", "34", "3D", "3F", "42"})
 """Classes of SQLSTATE that another try does not cure. Some of the others: 08 connection, 40
@@ -249,33 +252,36 @@ def translated(
         case pg8000.native.DatabaseError():
             return _of_server(where, error.args[0] if error.args else {})
         case TimeoutError():
-            return Transient(f"{where} gave no answer within {timeout:g} s; {_AGAIN}")
+            return Transient(f"{where} did not respond within {timeout:g} s; {_AGAIN}")
         case socket.gaierror(errno=socket.EAI_NONAME):
-            return MissingResource(f"{where}: this host does not exist; correct host in the secret")
+            return MissingResource(
+                f"cannot connect to {where}: host not found. Fix host in the secret"
+            )
         case ssl.SSLCertVerificationError():
             return MissingResource(
-                f"{where} showed a certificate that is not trusted ({error.verify_message}); "
-                "database.ca_file must hold the certificate of its authority, and host in the "
-                "secret must be a name in the server's certificate"
+                f"{where} presented an untrusted certificate ({error.verify_message}). "
+                "database.ca_file must contain the CA certificate, and host in the secret must "
+                "match a name in the server's certificate"
             )
         case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
             return MissingResource(
-                f"{where}: the TLS handshake failed ({error.reason or 'no reason was given'}); the "
-                "server must speak TLS 1.2 or newer"
+                f"the TLS handshake with {where} failed "
+                f"({error.reason or 'no reason was given'}). The server must support TLS 1.2 or "
+                "later"
             )
         case OSError():
             return Transient(f"{where} could not be reached ({_reason(error)}); {_AGAIN}")
         case NoTls():
             return MissingResource(
-                f"{where} does not speak TLS; switch TLS on there, or set database.tls = off if "
-                "nobody can read the network in between"
+                f"{where} does not accept TLS. Enable TLS on the database, or set database.tls = "
+                "off if the network is trusted"
             )
         case _:
             seen = error if isinstance(error, NotPostgres | pg8000.native.Error) else ""
             return MissingResource(
-                f"{where} does not answer as PostgreSQL does "
-                f"({str(seen)[:_MOST_TEXT] or type(error).__name__}); correct host and port in "
-                "the secret"
+                f"{where} did not return a valid PostgreSQL response "
+                f"({str(seen)[:_MOST_TEXT] or type(error).__name__}). Check host and port in the "
+                "secret"
             )
 
 
@@ -284,17 +290,16 @@ def _of_server(where: str, fields: dict[str, Any]) -> QuorumshiftError | SignInR
     text = f"{str(fields.get('M') or 'no message')[:_MOST_TEXT]}, {code or 'no code'}"
     if code == _WRONG_PASSWORD:
         return SignInRefused(
-            f"{where} did not accept the user and password of its secret, also after the secret "
-            "was read again; correct them there, or wait until their rotation has ended, then "
-            "start again"
+            f"{where} rejected the username and password, even after the secret was reloaded. Fix "
+            "the secret or wait for its rotation to finish, then try again"
         )
     if code[:2] in _PERMANENT:
         advice = _ADVICE.get(code) or _ADVICE_OF_CLASS.get(code[:2])
         return MissingResource(
-            f"{where} refused to tell which servers are alive ({text}); "
-            + (advice or "servers must be the service's table")
+            f"{where} rejected the query for live servers ({text}); "
+            + (advice or 'check that "servers" is the service\'s table')
         )
-    return Transient(f"{where} could not answer ({text}); {_AGAIN}")
+    return Transient(f"{where} could not run the query ({text}); {_AGAIN}")
 
 
 def _reason(error: OSError) -> str:

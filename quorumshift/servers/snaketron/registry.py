@@ -57,7 +57,7 @@ class PostgresRegistry:
         timeout: float = 2.0,
     ) -> None:
         if tls not in (VERIFY_FULL, OFF):
-            raise InvalidConfiguration(f"database.tls: {tls!r} is neither {VERIFY_FULL} nor {OFF}")
+            raise InvalidConfiguration(f"database.tls: must be {VERIFY_FULL} or {OFF}, not {tls!r}")
         self._secret = secret
         self._region = region
         self._port = port
@@ -107,8 +107,8 @@ class PostgresRegistry:
                 self._made = ssl.create_default_context(cafile=self._ca_file)
             except (OSError, ValueError) as error:
                 raise InvalidConfiguration(
-                    f"database.ca_file: {self._ca_file} cannot be used ({error}); put the "
-                    "certificates (PEM) of the database's authority there"
+                    f"database.ca_file: cannot load {self._ca_file} ({error}). The file must "
+                    "contain the database's CA certificates in PEM format"
                 ) from None
         return self._made
 
@@ -117,8 +117,8 @@ def _read(row: list[Any]) -> Row:
     *values, heartbeat = row
     if not str(heartbeat).startswith("timestamp"):
         raise MissingResource(
-            f"the column last_heartbeat of servers has the type {heartbeat}, so nobody can tell "
-            "when a server was last alive; it must be timestamp (UTC) or timestamptz"
+            "cannot determine which servers are alive: the servers.last_heartbeat column has type "
+            f"{heartbeat}, but must be timestamp (UTC) or timestamptz"
         )
     return Row(*values)
 
@@ -149,13 +149,13 @@ def registered(rows: Iterable[Row], port: int) -> Registered:
         address = _ip(row.ip_address)
         problem = _problem(row, address, port)
         if address is None or problem is not None:
-            unknown.append(f"server {row.id} of the table servers {problem}")
+            unknown.append(f"server {row.id} in the servers table {problem}")
             continue
         if (older := newest.get(address)) is not None:
             unknown.append(
-                f"servers {older.id} and {row.id} of the table servers are both alive at "
-                f"{address}; {row.id} counts, because it is newer. Wait 30 s until the last "
-                f"heartbeat of {older.id} is too old, or end the process that still sends it"
+                f"the servers table lists both {older.id} and {row.id} as alive at {address}. "
+                f"Using {row.id}, which is newer. Wait 30 s for server {older.id}'s heartbeat to "
+                "expire, or stop the process that is still sending it"
             )
         newest[address] = row
     servers = (Server(str(row.id), address, row.status or "") for address, row in newest.items())
@@ -165,17 +165,17 @@ def registered(rows: Iterable[Row], port: int) -> Registered:
 def _problem(row: Row, address: str | None, port: int) -> str | None:
     """Why this row cannot be used, and what to do."""
     if address is None:
-        seen = f"has the ip_address {row.ip_address!r}, which is not an IP address"
-        return f"{seen}; correct or delete the row"
+        seen = f"has an invalid ip_address {row.ip_address!r}"
+        return f"{seen}. Fix or delete the row"
     if row.grpc_port != port:
         return (
-            f"({address}) has the grpc_port {row.grpc_port}, but raft.port is {port}; "
-            "correct one of them"
+            f"({address}) has grpc_port {row.grpc_port}, but raft.port is {port}. Change one to "
+            "match the other"
         )
     if row.grpc_address and not _agrees(row.grpc_address, address, port):
         return (
-            f"has the ip_address {address}, but the grpc_address {row.grpc_address!r}, which is "
-            "another place; restart the node so that it registers again, or correct the row"
+            f"has ip_address {address}, which does not match its grpc_address "
+            f"{row.grpc_address!r}. Restart the node so that it registers again, or fix the row"
         )
     return None
 

@@ -44,7 +44,7 @@ class ChangeReply:
     reason: str
 
     def __str__(self) -> str:
-        return repr(self.reason[:LONGEST_TEXT]) if self.reason else "no, without a reason"
+        return repr(self.reason[:LONGEST_TEXT]) if self.reason else "a rejection with no reason"
 
 
 def join(node_id: str, grpc_addr: str) -> Call:

@@ -39,8 +39,8 @@ from quorumshift.servers.statuses import own_list, voters_of
 LEARNS = 10
 """A starting node requests its promotion when it is fewer entries behind than this."""
 _HINTS = {
-    "UNAVAILABLE": "its Raft has not started",
-    UNIMPLEMENTED: "it does not know the call: it is not SnakeTron, or another version of it",
+    "UNAVAILABLE": "Raft has not started on the node",
+    UNIMPLEMENTED: "the node is not running a SnakeTron version that implements this call",
 }
 
 
@@ -98,9 +98,11 @@ def read_status(address: str, status: pb.RaftStatusResponse) -> NodeStatus:
     """Read one status."""
     node_id, leader = _id(status.node_id), _id(status.leader_id)
     if status.is_leader and not leader:
-        raise ValueError("the node claims to lead, but reports no Raft id")
+        raise ValueError("the node claims to be the leader, but reports no Raft ID")
     if status.is_leader and node_id not in ("", leader):
-        raise ValueError(f"node {node_id} claims to lead, but names node {leader} as leader")
+        raise ValueError(
+            f"node {node_id} claims to be the leader, but also reports node {leader} as the leader"
+        )
     return NodeStatus(
         address=address,
         raft_id=node_id or (leader if status.is_leader else ""),
@@ -121,17 +123,17 @@ def _members(listed: Iterable[pb.RaftMember]) -> tuple[RaftMember, ...]:
     for entry in listed:
         raft_id = _id(entry.node_id)
         if not raft_id:
-            raise ValueError(f"the member at {entry.grpc_addr!r} has no id")
+            raise ValueError(f"the member at {entry.grpc_addr!r} has no ID")
         role = RaftRole.LEARNER if entry.is_learner else RaftRole.VOTER
         members.append(RaftMember(raft_id, _host(raft_id, entry.grpc_addr), role))
     if len({member.raft_id for member in members}) < len(members):
-        raise ValueError("two members have the same id")
+        raise ValueError("two members have the same ID")
     return tuple(members)
 
 
 def _id(text: str) -> str:
     if text and not (text.isascii() and text.isdigit()):
-        raise ValueError(f"{text[:40]!r} is not a Raft id: expected a decimal number")
+        raise ValueError(f"{text[:40]!r} is not a valid Raft ID: expected a decimal number")
     return text
 
 
@@ -171,9 +173,9 @@ class Table:
     def contradicted(self, statuses: Iterable[NodeStatus]) -> tuple[str, ...]:
         """The rows that the node at their address contradicts, one sentence each."""
         return tuple(
-            f"The table of servers lists {one.address} as node {row}, but the node there says that "
-            f"it is node {one.raft_id}. Wait until the row's heartbeat is 30 s old. If it stays "
-            "younger, find out which two servers share the address."
+            f"The servers table lists {one.address} as node {row}, but the node at that address "
+            f"reports ID {one.raft_id}. Wait 30 s for the row's heartbeat to expire. If it keeps "
+            "being updated, check whether two servers share the address."
             for one in statuses
             if one.raft_id
             for row in self.ids(one.address)
@@ -189,9 +191,7 @@ def read_table(registry: NodeRegistry | None) -> Table:
     try:
         read = registry.servers()
     except Transient as error:
-        return Table(
-            warnings=(f"The table of servers could not be read: {str(error).rstrip('.')}.",)
-        )
+        return Table(warnings=(f"Could not read the servers table: {str(error).rstrip('.')}.",))
     return Table(read.servers, read.unknown)
 
 
@@ -222,8 +222,8 @@ class Round:
     @property
     def because(self) -> str:
         """Why a member list is not confirmed."""
-        why = [f"{one.address} leads and could not confirm it" for one in self.leaders]
-        return "; ".join([*why, *self.unreachable.values()]) or "no node leads"
+        why = [f"the leader {one.address} could not confirm the list" for one in self.leaders]
+        return "; ".join([*why, *self.unreachable.values()]) or "there is no leader"
 
 
 def view_of(answers: Round) -> RaftView:
@@ -254,7 +254,7 @@ def _listed(
         return _inferred(answers)
     if own is not None:
         return own.members, Membership.LOCAL, (own_list(own.address, answers.because),)
-    text = f"No node told the member list ({answers.because})."
+    text = f"No node returned the member list ({answers.because})."
     return (), Membership.UNKNOWN, (text,)
 
 
@@ -272,24 +272,24 @@ def _inferred(
         if one.extended:
             if one.term:
                 warnings.append(
-                    f"{one.address} (node {one.raft_id}) does not tell whether it votes. Wait "
-                    "until it knows the member list."
+                    f"{one.address} (node {one.raft_id}) did not report whether it is a voter. "
+                    "Wait for it to receive the member list."
                 )
             continue
         if not (raft_id := answers.raft_id(one)):
             rows = ", ".join(answers.table.ids(one.address)) or "none"
             warnings.append(
-                f"{one.address} answers, but its Raft id is not known: its version does not tell "
-                f"it, and the table of servers has these ids for that address: {rows}. Wait until "
-                "the table has exactly one."
+                f"The Raft ID of {one.address} is unknown, because its SnakeTron version does not "
+                "report one. Wait until the servers table has exactly one ID for that address "
+                f"(currently: {rows})."
             )
             continue
         learns = one.last_index - one.applied_index >= LEARNS
         role = RaftRole.LEARNER if learns else RaftRole.VOTER
         members.append(RaftMember(raft_id, one.address, role))
     warnings += [
-        f"The table of servers lists {address} as alive, but nobody knows whether it votes: {why}. "
-        "Wait until it answers, or until its last heartbeat is 30 s old."
+        f"The servers table lists {address} as alive, but its voting status is unknown: {why}. "
+        "Wait until the node responds or its last heartbeat is 30 s old."
         for address, why in answers.unreachable.items()
         if answers.table.ids(address)
     ]
@@ -312,9 +312,9 @@ def _unlisted_leaders(answers: Round, members: Sequence[RaftMember]) -> list[str
     """Return a warning for each node that leads and is not in the member list."""
     known = {member.raft_id for member in members}
     return [
-        f"{one.address} leads (node {one.raft_id}, term {one.term}), but is not in the other "
-        "nodes' member list: it started a cluster of its own instead of joining, or has yet to "
-        "learn that it was removed. If it stays so, stop it."
+        f"{one.address} (node {one.raft_id}, term {one.term}) claims to be the leader, but is not "
+        "in the other nodes' member list. It either formed a separate cluster or has not yet "
+        "detected its removal. If this persists, stop the node."
         for one in answers.statuses
         if known and one.leads and one.raft_id not in known
     ]
@@ -327,8 +327,8 @@ def _same_ids(answers: Round) -> list[str]:
     for raft_id in (raft_id for raft_id, count in ids.items() if count > 1):
         at = " and ".join(one.address for one in answers.statuses if one.raft_id == raft_id)
         texts.append(
-            f"{at} both say that they are node {raft_id}, but an id belongs to one member. Find "
-            "out which of them it is, and stop the other one."
+            f"{at} both claim to be node {raft_id}, but IDs must be unique. Find out which one is "
+            "the real member, and stop the other."
         )
     return texts
 
@@ -359,7 +359,10 @@ class SnaketronNodes:
         asked = tuple(dict.fromkeys((*self.via, *rows)))
         if not asked:
             return RaftView(
-                (), Membership.UNKNOWN, {}, (*self.table.warnings, "No address to ask.")
+                (),
+                Membership.UNKNOWN,
+                {},
+                (*self.table.warnings, "There are no node addresses to query."),
             )
         answers = in_parallel(self.ask, asked)
         statuses = [answer for answer in answers if isinstance(answer, NodeStatus)]
@@ -380,14 +383,14 @@ class SnaketronNodes:
         except (NotSent, NoReply) as error:
             return f"{address}: {error}"
         except ValueError as error:
-            return f"{address} sent a status that cannot be used ({error})"
+            return f"{address} returned an invalid status ({error})"
 
     def rows(self, address: str) -> str:
         """Describe the table's rows of this address."""
         if self._registry is None:
-            return "there is no table of servers"
+            return "no servers table is configured"
         ids = ", ".join(self.table.ids(address)) or "none"
-        return " ".join(self.table.warnings) or f"ids in the table of servers: {ids}"
+        return " ".join(self.table.warnings) or f"IDs in the servers table: {ids}"
 
     def change(self, address: str, call: Call) -> ChangeReply:
         """Ask one node for a change. Raises ``NotSent``, ``NoReply`` or ``Declined``."""
@@ -397,7 +400,7 @@ class SnaketronNodes:
 def declined(address: str, error: Declined) -> str:
     """Describe a gRPC status other than OK."""
     hint = f" ({_HINTS[error.code]})" if error.code in _HINTS else ""
-    return f"{address} answered {error.code} {str(error)[:LONGEST_TEXT]!r}{hint}"
+    return f"{address} returned {error.code} {str(error)[:LONGEST_TEXT]!r}{hint}"
 
 
 @dataclass(frozen=True, slots=True)

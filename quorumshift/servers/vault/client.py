@@ -46,7 +46,9 @@ _LISTENER_OPTIONS = {
     "exceeds maximum allowed header size": "max_token_header_size",
 }
 """Words of an error → the option with which a listener refuses every such request."""
-_QUOTA = "raise that quota, or add the paths that we call to rate_limit_exempt_paths"
+_QUOTA = (
+    "raise the rate limit quota, or add the paths that quorumshift calls to rate_limit_exempt_paths"
+)
 
 Json = Mapping[str, Any]
 
@@ -137,7 +139,7 @@ class VaultClient:
         if not login.role:
             if token := self.access.known.token:
                 return token
-            raise Denied("Vault needs a token; put one into raft.secret, under the key token.")
+            raise Denied('Vault requires a token. Store one under the "token" key of raft.secret.')
         try:
             reply = self.public(address, f"auth/{login.mount}/login", _proof(login), LONG_SECONDS)
         except Failed as error:
@@ -145,9 +147,9 @@ class VaultClient:
             if not refused or _STS_IS_DOWN.search(error.errors):
                 raise
             raise Denied(
-                f"Vault refuses the IAM login as {login.role} at auth/{login.mount} "
-                f"({error.errors}). Enable the method, and bind that role to the functions' roles "
-                "(docs/servers/vault.md)."
+                f"Vault rejected the IAM login for role {login.role} at auth/{login.mount} "
+                f"({error.errors}). Enable the AWS auth method, and bind that role to the Lambda "
+                "functions' IAM roles (docs/servers/vault.md)."
             ) from None
         self._token = str((reply.body.get("auth") or {}).get("client_token") or "")
         return self._token
@@ -175,15 +177,16 @@ class VaultClient:
                 for words, option in _LISTENER_OPTIONS.items():
                     if words in errors:
                         raise Denied(
-                            f"The listener's option {option} refuses our request for {path} "
-                            f"({errors}). Change it, or set raft.port to a listener without it."
+                            f"Vault rejected the request for {path} because of the {option} "
+                            f"listener option ({errors}). Change that option, or set raft.port to "
+                            "a listener without it."
                         )
                 if not token or response.status != HTTPStatus.FORBIDDEN:
                     raise Failed(response.status, path, errors)
                 raise Denied(
-                    f"Vault refuses our token for {path} ({errors}). It must be a valid service "
-                    "token, with the policy default and the one in docs/servers/vault.md, and its "
-                    "token_bound_cidrs must admit us."
+                    f"Vault rejected the token for {path} ({errors}). Use a valid service token "
+                    "that has the default policy and the policy in docs/servers/vault.md. Its "
+                    "token_bound_cidrs must include the caller's address."
                 )
             yield response
 
@@ -191,7 +194,7 @@ class VaultClient:
 def _reply(response: HTTPResponse) -> Reply:
     body = json.loads(response.read(MOST_BYTES) or "{}")
     if not isinstance(body, dict):
-        raise ValueError("no JSON object")
+        raise ValueError("the response is not a JSON object")
     return Reply(body, response.getheader("X-Vault-Raft-Node-Id") or "")
 
 
@@ -200,7 +203,7 @@ def _errors(response: HTTPResponse, *tokens: str) -> str:
     try:
         text = " ".join(json.loads(response.read(MOST_BYTES))["errors"])
     except (ValueError, KeyError, TypeError):
-        return "not an error of Vault's"
+        return "the response is not in Vault's error format"
     text = text.rpartition(" occurred:")[2].replace("\t* ", "")
     for token in filter(None, tokens):
         text = text.replace(token, "***")
@@ -217,7 +220,7 @@ def _proof(login: Login) -> Json:
 
     credentials = get_session().get_credentials()
     if credentials is None:
-        raise NotSent("there are no AWS credentials for the IAM login")
+        raise NotSent("no AWS credentials were found for the IAM login")
     region = login.sts_region
     domain = "amazonaws.com.cn" if region.startswith("cn-") else "amazonaws.com"
     url = f"https://sts.{region}.{domain}/" if region else f"https://sts.{domain}/"

@@ -20,13 +20,15 @@ class Login:
     """``[raft.vault]``: how the Lambda functions log in to Vault, using their IAM roles and Vault's
     AWS auth method."""
 
-    role: str = key("", pattern=f"|{_NAME}", allowed="a role's name, or empty")
+    role: str = key("", pattern=f"|{_NAME}", allowed="a Vault role name, or empty")
     """The Vault role to log in with. If you omit it, ``raft.secret`` must contain a ``token``."""
-    mount: str = key("aws", pattern=f"{_NAME}(/{_NAME})*", allowed="a path without outer slashes")
+    mount: str = key(
+        "aws", pattern=f"{_NAME}(/{_NAME})*", allowed="a path without leading or trailing slashes"
+    )
     """The path at which the AWS auth method is enabled."""
-    server_id: str = key("", pattern=r"[!-~]{0,253}", allowed="a text without spaces")
+    server_id: str = key("", pattern=r"[!-~]{0,253}", allowed="a string without spaces")
     """The auth method's ``iam_server_id_header_value``, if you've configured one."""
-    sts_region: str = key("", pattern=r"|[a-z]+(-[a-z]+)+-\d+", allowed="a Region, or empty")
+    sts_region: str = key("", pattern=r"|[a-z]+(-[a-z]+)+-\d+", allowed="an AWS Region, or empty")
     """The auth method's ``sts_region``. Omit it if Vault uses the global STS endpoint."""
 
 
@@ -34,17 +36,17 @@ def _check_login(raft: Raft, origin: Origin) -> None:
     if not (raft.options.role or raft.secret):
         origin.refuse(
             "raft.dialect",
-            '"vault" lists its members only after a login; set raft.vault.role, or name a secret '
-            "with a token in raft.secret (docs/servers/vault.md)",
+            '"vault" requires a login to read the member list. Set raft.vault.role, or set '
+            "raft.secret to a secret that contains a token (docs/servers/vault.md)",
         )
 
 
 KEYS = OwnKeys(
     Login,
     exclusive={
-        "raft.snapshot_days": "this server kind has no call for a snapshot",
-        "raft.tls": "this server kind connects without TLS",
-        "raft.secret": "this server kind takes no credentials",
+        "raft.snapshot_days": "this dialect does not support snapshots",
+        "raft.tls": "this dialect does not support TLS",
+        "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": API_PORT, "raft.peer_port": CLUSTER_PORT},
     check_readable=_check_login,

@@ -61,7 +61,9 @@ _PAUSE_AFTER_STEP_DOWN = 10.0
 _REPLICATION_SECONDS, _SOON = 1.0, 0.05
 """How long a standby has to apply our write, and how often it is asked. An idle leader tells of a
 commit within 100 ms (``CommitTimeout`` of hashicorp/raft)."""
-_PROXY_PROTOCOL = '; a listener with proxy_protocol_behavior = "deny_unauthorized" does that'
+_PROXY_PROTOCOL = (
+    ' (possibly caused by proxy_protocol_behavior = "deny_unauthorized" on the listener)'
+)
 _REDACTED = "(redacted)"
 """Stands for the active node's ``cluster_addr`` if its listener has ``redact_addresses``."""
 _NOT_UNDERSTOOD = (KeyError, TypeError, ValueError, AttributeError)
@@ -126,7 +128,9 @@ class VaultRaft:
                 refused=error.status if isinstance(error, Failed) else 0,
             )
         except _NOT_UNDERSTOOD:
-            return NoStatus(f"{address}: its answer is not understood; is it Vault?")
+            return NoStatus(
+                f"{address}: could not parse the response (check that the server is Vault)"
+            )
 
     def _status(self, address: str) -> Status:
         reply = self._client.public(address, "sys/seal-status")
@@ -165,16 +169,18 @@ class VaultRaft:
                 nodes = {one.address: one for one in seen.statuses}
                 statuses = in_parallel(lambda at: self._proved(nodes[at], active), list(nodes))
                 return replace(seen, statuses=tuple(statuses))
-            why = "the members or the leader changed meanwhile"
+            why = "the member list or the leader changed during the check"
         except Denied as error:
             if self._is_still(active):
                 return replace(seen, peers=(), denied=str(error))
-            why = "it stopped being active"
+            why = "the node is no longer active"
         except CallFailed as error:
             why = str(error)
         except _NOT_UNDERSTOOD:
-            why = "its answer is not understood"
-        return replace(seen, unconfirmed=f"No quorum confirmed the member list of {at} ({why}).")
+            why = "the response could not be parsed"
+        return replace(
+            seen, unconfirmed=f"A quorum did not confirm the member list from {at} ({why})."
+        )
 
     def _proved(self, node: Status, active: Status) -> Status:
         """A standby reads the active node's name from its own disk, also if that node cannot reach
@@ -208,8 +214,8 @@ class VaultRaft:
         ]
         if missing:
             raise Denied(
-                f"Our token for Vault lacks {', '.join(missing)}. Give it the policy in "
-                "docs/servers/vault.md."
+                f"The Vault token is missing these capabilities: {', '.join(missing)}. Attach the "
+                "policy in docs/servers/vault.md."
             )
 
     def _peers(self, address: str) -> tuple[Peer, ...]:
@@ -230,7 +236,7 @@ class VaultRaft:
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Tell the node to join. Autopilot gives it a vote when it has been stable for a while."""
-        what = f"admit {address}"
+        what = f"add {address} to the cluster"
         seen, active = self._confirmed(what, [*via, address])
         node = next((one for one in seen.statuses if one.address == address), None)
         if node is None:
@@ -239,7 +245,7 @@ class VaultRaft:
         if listed and node.initialized:
             return
         if why := why_unusable(node) or _why_not_admitted(node, active, listed):
-            raise ChangeRefused(f"Cannot {what}: it {why}")
+            raise ChangeRefused(f"Cannot {what}: the node {why}")
         access = self._client.access
         host, port = endpoint(active.address, self._client.port)
         scheme = "https" if access.speaks_tls else "http"
@@ -261,32 +267,33 @@ class VaultRaft:
         """Refuse: Vault has no such call."""
         what = f"promote member {raft_id}"
         self._confirmed(what, via)
-        raise ChangeRefused(f"Cannot {what}: only Vault's autopilot gives votes")
+        raise ChangeRefused(f"Cannot {what}: only Vault's autopilot can promote members")
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Have the active node step down, unless it is this one. Any other voter may follow it."""
-        what = f"move leadership to member {raft_id}"
+        what = f"transfer leadership to member {raft_id}"
         seen, active = self._confirmed(what, via)
         if active.node_id == raft_id:
             return
         if all(one.node_id != raft_id for one in seen.peers):
-            raise ChangeRefused(f"Cannot {what}: there is no such member")
+            raise ChangeRefused(f"Cannot {what}: member not found")
         if older := seen.older_voters():
             raise ChangeRefused(
-                f"Cannot {what}: any voter may follow, and {older[0].address} "
+                f"Cannot {what}: Vault could elect any voter, and {older[0].address} "
                 f"{why_older(older[0], active)}"
             )
         # Raft picks the voter with the longest log. That may be a sealed one that has just joined,
         # or one whose version we do not know because it was not asked.
         if len(seen.working()) < len(seen.peers):
             raise Transient(
-                f"Cannot {what}: any voter may follow, and only {len(seen.working())} of "
-                f"{len(seen.peers)} members are ready for that. {LOOK_AGAIN}"
+                f"Cannot {what}: Vault could elect any voter, and only {len(seen.working())} of "
+                f"{len(seen.peers)} members are ready to take over. {LOOK_AGAIN}"
             )
         if self._tenure(what, active) <= _PAUSE_AFTER_STEP_DOWN:
             raise Transient(
-                f"Cannot {what} yet: {active.address} has just become active, and the node before "
-                f"it may not take over for {_PAUSE_AFTER_STEP_DOWN:g} s. {LOOK_AGAIN}"
+                f"Cannot {what} yet: {active.address} has just become active, and the previous "
+                f"active node cannot take over again for {_PAUSE_AFTER_STEP_DOWN:g} s. "
+                f"{LOOK_AGAIN}"
             )
         self._change(what, active, _STEP_DOWN, {})
         # Vault answers before it steps down, and the caller would ask again.
@@ -301,12 +308,15 @@ class VaultRaft:
         if all(one.node_id != raft_id for one in seen.peers):
             return
         if active.node_id == raft_id:
-            raise ChangeRefused(f"Cannot {what}: it leads. Look again, then plan anew")
+            raise ChangeRefused(
+                f"Cannot {what}: that member is now the leader. Check the cluster's status first"
+            )
         voters = sum(one.votes and one.node_id != raft_id for one in seen.peers)
         working = sum(one.node_id != raft_id for one in seen.working())
         if working < quorum(voters):
             raise Transient(
-                f"Cannot {what}: only {working} of the other {voters} voters work. {LOOK_AGAIN}"
+                f"Cannot {what}: only {working} of the other {voters} voters are healthy. "
+                f"{LOOK_AGAIN}"
             )
         self._change(what, active, _REMOVE, {"server_id": raft_id})
 
@@ -344,13 +354,13 @@ class VaultRaft:
 def _why_not_admitted(node: Status, active: Status, listed: bool) -> str:
     if listed:
         return (
-            f"has the node_id of the member {node.node_id}, and would vote at once with an empty "
-            "log. Leave node_id out, so that Vault makes a new one"
+            f"has the same node_id as member {node.node_id}, so it would vote immediately with an "
+            "empty log. Omit node_id so that Vault generates a new one"
         )
     if node.initialized:
-        return "has the data of another cluster, or of an earlier member; it needs an empty disk"
+        return "has data from another cluster or a previous member. Start it with an empty disk"
     if node.seal != active.seal:
-        return f"has the seal {node.seal}, and the cluster has {active.seal}"
+        return f"uses the {node.seal} seal type, but the cluster uses {active.seal}"
     return why_older(node, active) if is_older(node.version, active.version) else ""
 
 

@@ -10,12 +10,12 @@ def steps(target: Target) -> list[ManualStep]:
     """The active node takes the file. Without ``-force`` it refuses one that it cannot unseal."""
     return [
         ManualStep(
-            "Start the nodes with the same seal key as before. If they are empty, run "
-            "`vault operator init` on one of them."
+            "Start the nodes with the same seal key as before. If they have no data, run `vault "
+            "operator init` on one of them."
         ),
         ManualStep(
-            "Set VAULT_ADDR to the active node, and VAULT_TOKEN to its root token. After this "
-            "command the old cluster's tokens and recovery keys count.",
+            "Set VAULT_ADDR to the active node's address and VAULT_TOKEN to its root token. Then "
+            "run this command, and use the old cluster's tokens and recovery keys afterwards.",
             (f"vault operator raft snapshot restore {FILE}",),
         ),
     ]

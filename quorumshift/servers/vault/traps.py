@@ -18,7 +18,7 @@ _OFFICIAL = re.compile(r"(?:^|/)hashicorp/vault:([^@]+)")
 _REDACTS_VERSION = re.compile(r"redact_version\W+true")
 _HEALTH = re.compile(r"sys/health\S*")
 _ALWAYS_200 = "standbyok=true&sealedcode=200&uninitcode=200&haunhealthycode=200"
-_TOLERANT = {"standbyok|standbycode": "on a standby", "sealedcode": "while a node is sealed"}
+_TOLERANT = {"standbyok|standbycode": "on standby nodes", "sealedcode": "while a node is sealed"}
 """A parameter of ``sys/health`` → when the check fails without it."""
 
 
@@ -26,27 +26,30 @@ def judge(container: Json, serving: Json) -> Iterator[Finding]:
     """See ``ServerKind.judge_container``."""
     version, before = _version(container), _version(serving)
     if version and not is_supported(version):
-        yield Finding("version", f"Vault {version}", f"use one of {SUPPORTED}")
+        yield Finding("version", f"Vault {version}", f"use a supported version ({SUPPORTED})")
     elif is_older(version, before):
         fix = (
-            f"Vault must not fail over to an older version; deploy {before} or later, or restore a "
-            "snapshot into a new cluster (docs/servers/vault.md)"
+            f"Vault must not fail over to an older version. Deploy {before} or later, or restore "
+            "a snapshot into a new cluster (docs/servers/vault.md)"
         )
         yield Finding("version", f"Vault {version} would replace {before}", fix)
     command = container.get("command") or ()
     if "-dev" in command or (version and not command and not container.get("entryPoint")):
-        seen = "it starts a development server, which keeps its data in memory"
+        seen = "the container starts a dev server, which keeps its data only in memory"
         yield Finding("command", seen, 'set the command to ["server"]')
     variables = {one["name"]: one.get("value", "") for one in container.get("environment") or ()}
     if "retry_join" in variables.get("VAULT_LOCAL_CONFIG", ""):
         fix = (
-            "with managed membership remove it: a node that joins by itself gets a vote before "
-            "its version is checked"
+            "remove retry_join if you use managed membership, because a node that joins "
+            "automatically becomes a voter before its version is checked"
         )
-        yield Finding("retry_join", "VAULT_LOCAL_CONFIG has it", fix, unsure=True)
+        yield Finding("retry_join", "set in VAULT_LOCAL_CONFIG", fix, unsure=True)
     if _REDACTS_VERSION.search(variables.get("VAULT_LOCAL_CONFIG", "")):
-        fix = "keep it off the listener on raft.port: a node that hides its version is unhealthy"
-        yield Finding("redact_version", "VAULT_LOCAL_CONFIG has it", fix, unsure=True)
+        fix = (
+            "do not set redact_version on the raft.port listener, because a node that hides its "
+            "version counts as unhealthy"
+        )
+        yield Finding("redact_version", "set in VAULT_LOCAL_CONFIG", fix, unsure=True)
     yield from _judge_health(" ".join((container.get("healthCheck") or {}).get("command") or ()))
 
 
@@ -63,5 +66,5 @@ def _judge_health(command: str) -> Iterator[Finding]:
     elif re.search(r"\bvault status\s*($|\|\| exit 1)", command):  # it exits with 2
         fails = [_TOLERANT["sealedcode"]]
     if fails:
-        fix = f"request /v1/sys/health?{_ALWAYS_200}"
-        yield Finding("health check", f"it fails {' and '.join(fails)}", fix, unsure=True)
+        fix = f"use /v1/sys/health?{_ALWAYS_200} as the health check"
+        yield Finding("health check", f"the check fails {' and '.join(fails)}", fix, unsure=True)

@@ -104,8 +104,10 @@ def view_of(seen: Survey, *, managed: bool) -> RaftView:
     """Judge one observation. ``managed``: we change the members."""
     cluster = own_cluster(seen.statuses)
     foreign = {
-        one.address: "was initialised as a cluster of its own (stop it; only one task of a service "
-        "gets `vault operator init`)"
+        one.address: (
+            "was initialized as a separate cluster (stop the node, and run `vault operator init` "
+            "on only one task per service)"
+        )
         for one in seen.statuses
         if cluster and one.cluster not in ("", cluster)
     }
@@ -130,7 +132,7 @@ def view_of(seen: Survey, *, managed: bool) -> RaftView:
 def _warnings(seen: Survey, cluster: str) -> dict[str, str]:
     """Name the nodes that run and do not count: what was seen → what to do."""
     found = {
-        one.why: "until that ends, the node counts as unreachable"
+        one.why: "the node counts as unreachable until it accepts requests again"
         for one in seen.unreachable
         if one.refused == HTTPStatus.TOO_MANY_REQUESTS or any(one.denied)
     }
@@ -139,8 +141,8 @@ def _warnings(seen: Survey, cluster: str) -> dict[str, str]:
     listed = {peer.node_id for peer in seen.peers}
     for one in seen.statuses:
         if one.removed or (all_answer and one.cluster == cluster and one.node_id not in listed):
-            found[f"{one.address} was removed from the cluster, and still runs"] = (
-                "stop its task: it can only join again with an empty disk"
+            found[f"{one.address} was removed from the cluster but is still running"] = (
+                "stop its task. The node can only rejoin with an empty disk"
             )
     return found
 
@@ -161,24 +163,29 @@ def _report(node: Status, seen: Survey, managed: bool) -> Report:
 def why_unusable(node: Status) -> str:
     """Why we cannot work with this node, as the rest of a sentence; empty: we can."""
     if node.storage != "raft":
-        return f"keeps its data in {node.storage[:40]!r}, not in Vault's integrated storage"
+        return (
+            f"uses the {node.storage[:40]!r} storage backend instead of Vault's integrated storage"
+        )
     if not node.version:
         return (
-            "hides its version, so a downgrade could not be stopped; remove redact_version from "
-            "its listener, or set raft.port to a listener without it"
+            "does not report its version, so a downgrade cannot be detected. Remove "
+            "redact_version from its listener, or set raft.port to a listener without that option"
         )
     if not is_supported(node.version):
-        return f"runs Vault {node.version[:40]}, and quorumshift supports {SUPPORTED}"
+        return f"runs Vault {node.version[:40]}, but quorumshift only supports {SUPPORTED}"
     if node.removed:
-        return "was removed from the cluster, and is sealed for good; it needs an empty disk"
+        return (
+            "was removed from the cluster and is permanently sealed. Restart it with an empty disk"
+        )
     return ""
 
 
 def why_older(node: Status, active: Status) -> str:
     """Why this node must never lead, as the rest of a sentence."""
     return (
-        f"runs Vault {node.version}, and {active.version} is active: Vault must not fail over to "
-        f"an older version. Deploy {active.version} or later; the only way back is a snapshot"
+        f"runs Vault {node.version}, but the active node runs {active.version}, and Vault must "
+        f"not fail over to an older version. Deploy {active.version} or later. To downgrade, you "
+        "must restore a snapshot"
     )
 
 
@@ -186,11 +193,11 @@ def _complaint(node: Status, seen: Survey, managed: bool) -> str:
     if why := why_unusable(node):
         return why
     if not node.initialized:
-        return "has no data"
+        return "is not initialized"
     if node.sealed:
         return "is sealed"
     if any(one.node_id == node.node_id and not one.votes for one in seen.peers):
-        return "has no vote yet"
+        return "is not a voter yet"
     # Nobody admits a static member, so only its health can stop a downgrade. An upgrade that an
     # election has overtaken leaves older voters too, and must go on: so a quorum stays healthy.
     older = [] if managed else seen.older_voters()
@@ -203,17 +210,20 @@ def _complaint(node: Status, seen: Survey, managed: bool) -> str:
 def _why_no_list(seen: Survey) -> str:
     nodes = seen.statuses
     if seen.denied:
-        return "Vault did not list its members."
+        return "Vault did not return the member list."
     if len({one.cluster for one in nodes if one.cluster}) > 1 and not own_cluster(nodes):
         sides = comma_list(f"{one.address} ({one.cluster})" for one in nodes if one.cluster)
-        return f"These belong to different clusters: {sides}. Stop those that are not yours."
+        return (
+            f"The nodes are in different Vault clusters: {sides}. Stop the nodes that are not in "
+            "your cluster."
+        )
     if nodes and not seen.unreachable and not any(one.initialized for one in nodes):
-        return "Vault is not initialised: run `vault operator init` against one task."
+        return "Vault is not initialized. Run `vault operator init` against one task."
     sealed = (f"{one.address} is sealed" for one in nodes if one.initialized and one.sealed)
     why = "; ".join((*sealed, *(one.why for one in seen.unreachable)))
     if any(one.refused or any(one.denied) for one in seen.unreachable):
-        return f"No node that lets us in is active ({why})."
-    return f"No node of Vault is active ({why or 'an election may be in progress'})."
+        return f"None of the Vault nodes that accepted the request is active ({why})."
+    return f"Vault has no active node ({why or 'an election may be in progress'})."
 
 
 def _unsupported(seen: Survey, managed: bool) -> tuple[str, ...]:
@@ -225,8 +235,8 @@ def _unsupported(seen: Survey, managed: bool) -> tuple[str, ...]:
             found.append(f"{active.address} {why}.")
         if managed and active.seal == "shamir":
             found.append(
-                "Vault has a Shamir seal, so no new task can unseal itself. Migrate to auto-unseal "
-                "with AWS KMS, or use static membership and unseal each node yourself."
+                "Vault uses a Shamir seal, so new tasks cannot unseal automatically. Migrate to "
+                "auto-unseal with AWS KMS, or use static membership and unseal each node manually."
             )
         return tuple(found)
     nodes = [one for one in seen.statuses if not one.removed]
@@ -234,8 +244,8 @@ def _unsupported(seen: Survey, managed: bool) -> tuple[str, ...]:
     sealed = [one.address for one in nodes if one.initialized and one.sealed]
     if len(sealed) > sum(not one.sealed for one in nodes):
         found.append(
-            f"Vault is sealed on {comma_list(sealed)}. Unseal it; with auto-unseal, its log says "
-            "why it cannot use its key."
+            f"Vault is sealed on {comma_list(sealed)}. Unseal it. If you use auto-unseal, check "
+            "Vault's log to see why the key could not be used."
         )
     if not seen.statuses:
         found += [one.denied[1] for one in seen.unreachable if any(one.denied)][:1]

@@ -88,7 +88,8 @@ class ZooKeeper(ServerKind):
 
         if has_port(nodes.spare):
             raise InvalidRequest(
-                "a spare ZooKeeper gets the ports of the others; give it an address of its own"
+                "the spare ZooKeeper node needs its own IP address, because it uses the same "
+                "ports as the other nodes"
             )
         raft = _client(nodes.port, access, managed=options.change)
         return raft, NodeApi(self.manual, self.manual, blue_green=False)
@@ -98,7 +99,9 @@ def _client(port: int, access: Access, *, managed: bool) -> CheckedRaft:
     try:
         from quorumshift.servers.zookeeper.client import ZooKeeperClient
     except ImportError:
-        raise InvalidRequest("ZooKeeper needs its client library: pip install kazoo") from None
+        raise InvalidRequest(
+            "the ZooKeeper client library is not installed: pip install kazoo"
+        ) from None
     from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 
     return ZooKeeperRaft(ZooKeeperClient(port, access), managed=managed)

@@ -70,7 +70,7 @@ class Session:
         reply = self._reply()
         header, offset = ReplyHeader.deserialize(reply, 0)
         if header.xid != self._awaited.popleft():
-            raise ValueError("it answers another request")
+            raise ValueError("the response does not match the request")
         self.zxid = max(self.zxid, header.zxid)
         if header.err:
             raise EXCEPTIONS.get(header.err, ZookeeperError)(header.err)
@@ -82,12 +82,12 @@ class Session:
     def _reply(self) -> bytes:
         (size,) = _LENGTH.unpack(self._read(_LENGTH.size))
         if not 0 < size <= MOST_BYTES:
-            raise ValueError("this is not ZooKeeper's protocol")
+            raise ValueError("not a valid ZooKeeper response")
         return self._read(size)
 
     def _read(self, size: int) -> bytes:
         if len(found := self._reader.read(size)) < size:
-            raise ConnectionError("it closed the connection")
+            raise ConnectionError("the server closed the connection")
         return found
 
 

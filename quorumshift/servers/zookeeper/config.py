@@ -15,7 +15,7 @@ PAGE = "docs/servers/zookeeper.md"
 CLIENT_PORT, PEER_PORT, ELECTION_PORT = 2181, 2888, 3888
 OLDEST, TOO_NEW = (3, 5), (4, 0)
 """Before 3.5 a server cannot list its members."""
-SUPPORTED = "3.5 and later versions of 3 are supported"
+SUPPORTED = "quorumshift supports 3.5 and later 3.x versions"
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,48 +32,50 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     if configuration.layout.has_load_balancer:
         origin.refuse(
             "raft.dialect",
-            '"zookeeper" cannot be deployed blue/green: its clients do not speak HTTP, so a load '
-            'balancer cannot shift them. Set deployment.engine = "rolling"',
+            '"zookeeper" does not support blue/green deployments, because the load balancer can '
+            'only shift HTTP traffic. Set deployment.engine = "rolling"',
         )
     if raft.snapshot_days and not raft.secret:
         origin.refuse(
             "raft.snapshot_days",
-            f"needs raft.secret: ZooKeeper sends a snapshot only to a user ({PAGE})",
+            "requires raft.secret, because ZooKeeper only sends snapshots to an authenticated "
+            f"user ({PAGE})",
         )
     if not raft.launcher:
         if configuration.membership != STATIC:
             origin.refuse(
                 "raft.launcher",
-                "must be true with managed membership: a new task learns its myid from the "
-                "launcher. Without it, name a service for each node in cluster.services",
+                "must be true with managed membership, because the launcher assigns each new task "
+                "its myid. To run without the launcher, list one service per node in "
+                "cluster.services",
             )
         return
     if not configuration.discovery.cloud_map and not configuration.adopt.service:
         origin.refuse(
             "raft.launcher",
-            "needs discovery.cloud_map, where the tasks find each other; "
-            f'add cloud_map = "{configuration.service.name}.internal" to [discovery]',
+            "requires discovery.cloud_map so that the tasks can find each other. Add cloud_map = "
+            f'"{configuration.service.name}.internal" to [discovery]',
         )
     if not raft.bootstrap_port or raft.recovery_port:
         origin.refuse(
             "raft.launcher",
-            "needs raft.bootstrap_port, and no raft.recovery_port: it can start an ensemble, but "
-            "cannot restart one that has lost its quorum",
+            "requires raft.bootstrap_port to be set and raft.recovery_port to be unset. The "
+            "launcher can start an ensemble, but cannot recover one that has lost its quorum",
         )
 
 
 KEYS = OwnKeys(
     Admin,
     exclusive={
-        "raft.snapshot_days": "this server kind has no call for a snapshot",
-        "raft.launcher": "it starts etcd or ZooKeeper",
-        "raft.tls": "the other server kinds connect without TLS",
-        "raft.secret": "the other server kinds take no credentials",
+        "raft.snapshot_days": "this dialect does not support snapshots",
+        "raft.launcher": "the launcher only supports etcd and ZooKeeper",
+        "raft.tls": "this dialect does not support TLS",
+        "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": CLIENT_PORT, "raft.peer_port": PEER_PORT},
     check=_check,
     drafted_if_managed=(
-        f"launcher = true # TO DO: in one service, the image must have the launcher ({PAGE})",
+        f"launcher = true # TO DO: a shared service needs the launcher in its image ({PAGE})",
         "bootstrap_port = 2381",
     ),
 )

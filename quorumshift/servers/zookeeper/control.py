@@ -58,14 +58,17 @@ class ZooKeeperRaft:
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """List the node at ``address`` as an observer, with the ports of the others."""
-        what = f"admit {address} as an observer"
+        what = f"add {address} as an observer"
         view, source = self._confirmed(what, via)
         ensemble = source.ensemble
         for raft_id, listed in ensemble.servers.items():
             if listed.host == address:
                 if not listed.votes or find(raft_id, view)[0]:
                     return
-                raise ChangeRefused(f"Cannot {what}: member {raft_id} is there. Remove it first")
+                raise ChangeRefused(
+                    f"Cannot {what}: member {raft_id} already has that address. Remove that "
+                    "member first"
+                )
         taken = {int(one) & 0xFF for one in ensemble.servers}
         free = [one for one in _IDS if one not in taken]
         # Not the lowest one: a server that was just removed may still run under it.
@@ -81,20 +84,25 @@ class ZooKeeperRaft:
         view, source = self._confirmed(what, via)
         server = source.ensemble.servers.get(raft_id)
         if server is None:
-            raise ChangeRefused(f"Cannot {what}: it is no member. Look again, then plan anew")
+            raise ChangeRefused(f"Cannot {what}: member not found. Check the current member list")
         if server.votes:
             return
         if find(raft_id, view)[0] is None:
-            raise Transient(f"Cannot {what}: it has not started, or is not in sync. {LOOK_AGAIN}")
+            raise Transient(
+                f"Cannot {what}: the member has not started, or is not in sync. {LOOK_AGAIN}"
+            )
         _require_quorum(what, source.ensemble.voters | {raft_id}, view)
         line = _line(raft_id, replace(server, votes=True))
         self._reconfigure(what, source, line, "", lambda now: raft_id in now.voters)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Raise: ZooKeeper has no call for it."""
-        what = f"move leadership to member {raft_id}"
+        what = f"transfer leadership to member {raft_id}"
         self._confirmed(what, via)
-        raise ChangeRefused(f"Cannot {what}: ZooKeeper has no call for it. Stop the leader instead")
+        raise ChangeRefused(
+            f"Cannot {what}: ZooKeeper does not support leadership transfer. Stop the leader "
+            "instead"
+        )
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """Remove a member, unless it leads. Its server goes on serving, without a vote."""
@@ -112,7 +120,7 @@ class ZooKeeperRaft:
         if source is None or view.unknown:
             raise Transient(f"Cannot {what}: {' '.join(view.unknown)} {LOOK_AGAIN}")
         if source.mode != "leader":
-            raise Transient(f"Cannot {what}: the leader does not answer. {LOOK_AGAIN}")
+            raise Transient(f"Cannot {what}: the leader did not respond. {LOOK_AGAIN}")
         return view, source
 
     def _reconfigure(
@@ -123,11 +131,13 @@ class ZooKeeperRaft:
             with self._client.session(at, Deadline(self._timeout)) as session:
                 session.call(Reconfig(joins, leaves, None, leader.ensemble.version))
         except NoAuthError:
-            raise ChangeRefused(f"Cannot {what}: {at} denies it. {NEEDS_RIGHTS}") from None
+            raise ChangeRefused(f"Cannot {what}: {at} denied permission. {NEEDS_RIGHTS}") from None
         except BadArgumentsError:
-            raise ChangeRefused(f"Cannot {what}: {at} finds it invalid. {READ_THE_LOG}") from None
+            raise ChangeRefused(
+                f"Cannot {what}: {at} rejected the change as invalid. {READ_THE_LOG}"
+            ) from None
         except ZookeeperError as error:  # another change came first, or a server is not in sync
-            raise Transient(f"Cannot {what}: {at} answered {error!r}. {LOOK_AGAIN}") from None
+            raise Transient(f"Cannot {what}: {at} returned {error!r}. {LOOK_AGAIN}") from None
         except CallFailed as error:  # it may have been made
             now = self._nodes.ask(at)
             if isinstance(now, NoStatus) or not done(now.ensemble):
@@ -144,6 +154,6 @@ def _require_quorum(what: str, voters: frozenset[str], view: RaftView) -> None:
     answering = voters & {report.raft_id for report in view.reports.values()}
     if len(answering) < quorum(len(voters)):
         raise Transient(
-            f"Cannot {what}: only {len(answering)} of the {len(voters)} voters that there would be "
-            f"answer, which is no quorum. {LOOK_AGAIN}"
+            f"Cannot {what}: only {len(answering)} of the {len(voters)} voters in the new "
+            f"configuration responded, which is not a quorum. {LOOK_AGAIN}"
         )

@@ -36,10 +36,10 @@ _DIGEST_EVERY = 128
 _READS_AT_ONCE = 50
 """Reads that are sent together meet consecutive zxids, however fast the writes come."""
 _NO_CHANGE = Transaction([CheckVersion(CONFIG, -1)])
-_ALLOW_HASH = "add hash to 4lw.commands.whitelist"
+_ALLOW_HASH = 'add "hash" to 4lw.commands.whitelist'
 _REMEDY = (
-    "Replace that node first, with `quorumshift replace`; if it has a volume, stop it and delete "
-    "its folders version-2 (docs/servers/copies.md)."
+    "Replace that node first with `quorumshift replace`. If it has a volume, stop the node and "
+    "delete its version-2 directories (docs/servers/copies.md)."
 )
 
 
@@ -64,23 +64,26 @@ class ZooKeeperCopies:
     def compare(self, addresses: Sequence[str]) -> Comparison:
         """Compare the digests, or else the numbers of znodes."""
         if not addresses:
-            return cannot_tell_now("No member was asked")
+            return cannot_tell_now("There are no members to query")
         try:
             self._client.access.refresh(self._seconds)
             return self._compare(addresses, Deadline(self._seconds))
         except NoAuthError:
             return can_never_tell(
-                f"our user may not read the znode /; allow that, or {_ALLOW_HASH}"
+                "the ZooKeeper user cannot read the root znode (/). Grant read access, or "
+                f"{_ALLOW_HASH}"
             )
         except (CallFailed, QuorumshiftError) as error:
-            return cannot_tell_now(f"A server did not answer: {error}")
+            return cannot_tell_now(f"A server did not respond: {error}")
         except ZookeeperError as error:
-            return cannot_tell_now(f"A server answered {error!r}")
+            return cannot_tell_now(f"A server returned {error!r}")
 
     def _compare(self, addresses: Sequence[str], deadline: Deadline) -> Comparison:
         for address in addresses:
             if "version: 3.5." in self._client.word(address, "srvr", deadline):
-                return can_never_tell(f"{address} runs ZooKeeper 3.5, which has no digest")
+                return can_never_tell(
+                    f"{address} runs ZooKeeper 3.5, which does not support data digests"
+                )
         with contextlib.ExitStack() as stack:
             sessions = {
                 at: stack.enter_context(self._client.session(at, deadline)) for at in addresses
@@ -90,7 +93,10 @@ class ZooKeeperCopies:
                 return compare(digests.subject, [digests], _REMEDY)
             counts = _counts(sessions, deadline.remaining() / 2)
         if counts is None:
-            return cannot_tell_now(f"Under this load no two reads met one zxid; {_ALLOW_HASH}")
+            return cannot_tell_now(
+                "The write rate is too high to read all servers at the same zxid. To compare them "
+                f"under load, {_ALLOW_HASH}"
+            )
         return compare(counts.subject, filter(None, (counts, digests)), _REMEDY)
 
     def _digests(self, sessions: Mapping[str, Session], deadline: Deadline) -> Reading | None:
@@ -114,7 +120,7 @@ class ZooKeeperCopies:
             found = re.search(rf"^{zxid:x}: (-?\d+)$", listed(address), re.M)
             if found and int(found[1]):  # 0 with digest.enabled=false
                 values[address] = f"digest {found[1]}"
-        return Reading(f"the digest of the znodes at zxid {zxid:#x}", values) if values else None
+        return Reading(f"the znode digest at zxid {zxid:#x}", values) if values else None
 
 
 def _counts(sessions: Mapping[str, Session], seconds: float) -> Reading | None:

@@ -46,13 +46,14 @@ NEEDS_RECONFIG = (
     'Set reconfigEnabled=true on every server, or use cluster.membership = "static" with a service '
     "for each node"
 )
-NEEDS_RIGHTS = f"Put a user who may write {CONFIG} into raft.secret ({PAGE})"
+NEEDS_RIGHTS = (
+    f"Store the credentials of a user with write access to {CONFIG} in raft.secret ({PAGE})"
+)
 _NOT_SIGNED_IN = -124
 """The error code with which a server closes a session that lacks a required sign-in."""
 _NEEDS_SIGN_IN = (
-    "closes sessions that have not signed in (sessionRequireClientSASLAuth, or "
-    "enforce.auth.enabled), and SASL is not supported. "
-    f"{PAGE} says how to admit a user with a password"
+    "closes unauthenticated sessions (sessionRequireClientSASLAuth or enforce.auth.enabled), and "
+    f"quorumshift does not support SASL. See {PAGE} to set up password authentication"
 )
 _NO_LEADER = "has no leader"
 _NO_VERSION = 2**31 - 1
@@ -124,13 +125,13 @@ def read_ensemble(text: str) -> Ensemble:
         elif re.fullmatch(r"version=[0-9a-f]+", line):
             version = int(line.removeprefix("version="), 16)
         elif line.startswith(("group.", "weight.")):
-            raise ValueError("it has hierarchical quorums, and only majorities are supported")
+            raise ValueError("hierarchical quorums are not supported, only majority quorums")
         else:
-            raise ValueError(f"{line[:LONGEST_TEXT]!r} is not understood")
+            raise ValueError(f"could not parse {line[:LONGEST_TEXT]!r}")
     if version is None or not servers:
-        raise ValueError("it lacks the servers or the version")
+        raise ValueError("the server entries or the version are missing")
     if len({int(one) & 0xFF for one in servers}) < len(servers):
-        raise ValueError("two ids have the same last byte; give the servers ids from 1 to 255")
+        raise ValueError("two server IDs have the same last byte. Use IDs from 1 to 255")
     return Ensemble(servers, version)
 
 
@@ -157,8 +158,9 @@ class Nodes:
         listed = {one.address for one in view.members}
         if source and ip_address(source.address) and not listed & view.reports.keys():
             why = (
-                f"{source.address} commits writes, and none of its members does. After a restore, "
-                f"{CONFIG} has the members of the ensemble that was saved ({PAGE})."
+                f"{source.address} is committing writes, but none of the members that it lists "
+                f"are. After a restore, {CONFIG} still lists the original ensemble's members "
+                f"({PAGE})."
             )
             return replace(view, members=(), membership=Membership.UNKNOWN, unknown=(why,)), None
         return view, source
@@ -169,7 +171,7 @@ class Nodes:
         try:
             said = self._client.word(address, "srvr", deadline)
             if not said:
-                raise NoReply("it closed the connection")
+                raise NoReply("the server closed the connection")
         except Untrusted as error:
             return NoStatus(f"{address}: {error}", untrusted=address)
         except CallFailed as error:
@@ -180,15 +182,15 @@ class Nodes:
         try:
             return _refusal(address, said) or self._status(address, said, deadline)
         except CallFailed as error:
-            return NoStatus(f"{address} commits no write: {error}")
+            return NoStatus(f"{address} could not commit a test write: {error}")
         except NoAuthError:
-            return Unsupported(f"{address} does not let us read {CONFIG}. {NEEDS_RIGHTS}")
+            return Unsupported(f"{address} denied read access to {CONFIG}. {NEEDS_RIGHTS}")
         except ZookeeperError as error:
             if error.args == (_NOT_SIGNED_IN,):
                 return Unsupported(f"{address} {_NEEDS_SIGN_IN}")
-            return NoStatus(f"{address} answered {error!r}")
+            return NoStatus(f"{address} returned {error!r}")
         except ValueError as error:
-            return Unsupported(f"The member list of {address} cannot be used: {error}")
+            return Unsupported(f"Cannot use the member list from {address}: {error}")
 
     def _status(self, address: str, said: str, deadline: Deadline) -> Status | NoStatus:
         fields = dict(re.findall(r"^(\w+): (\w+)", said, re.M))
@@ -198,7 +200,10 @@ class Nodes:
             zxid, mode = session.zxid, fields["Mode"]
             obstacle = _obstacle(session) if self._managed and mode == "leader" else ""
         if mode == "leader" and int(fields["Zxid"], 16) >> 32 != zxid >> 32:
-            return NoStatus(f"{address} led before an election that has just ended")
+            return NoStatus(
+                f"{address} reported itself as the leader, but an election finished during the "
+                "check"
+            )
         ensemble = read_ensemble((listed or b"").decode())
         own = (one for one in ensemble.servers if int(one) & 0xFF == session.server_byte)
         raft_id = next(own, str(session.server_byte))
@@ -218,12 +223,14 @@ def _refusal(address: str, said: str) -> NoStatus | None:
     )
     if not found:
         return Unsupported(
-            f"{address} answers srvr with {said[:LONGEST_TEXT]!r}, which is not understood. Check "
+            f"{address} returned an unexpected response to srvr: {said[:LONGEST_TEXT]!r}. Check "
             "that raft.port is ZooKeeper's client port"
         )
     if not OLDEST <= (int(found[1]), int(found[2])) < TOO_NEW:
-        return Unsupported(f"{address} runs ZooKeeper {found[1]}.{found[2]}; {SUPPORTED}")
-    return Standalone(f"{address} runs standalone") if found[3] == "standalone" else None
+        return Unsupported(f"{address} runs ZooKeeper {found[1]}.{found[2]}, but {SUPPORTED}")
+    return (
+        Standalone(f"{address} is running in standalone mode") if found[3] == "standalone" else None
+    )
 
 
 def _commit(session: Session, operation: object) -> None:
@@ -240,11 +247,11 @@ def _obstacle(session: Session) -> str:
         session.call(Reconfig(None, None, None, _NO_VERSION))
     except ZookeeperError as error:
         if error.args == (RECONFIG_DISABLED,):
-            return f"The ensemble does not allow reconfig. {NEEDS_RECONFIG}"
+            return f"Dynamic reconfiguration is disabled in the ensemble. {NEEDS_RECONFIG}"
     try:
         _commit(session, SetData(CONFIG, b"", _NO_VERSION))
     except NoAuthError:
-        return f"The ensemble does not let us change its members. {NEEDS_RIGHTS}"
+        return f"ZooKeeper denied permission to change the member list. {NEEDS_RIGHTS}"
     except BadVersionError:
         pass
     return ""
@@ -260,7 +267,10 @@ def combine(
     if together := [one for one in statuses if len(one.ensemble.servers) > 1]:
         apart += [one.address for one in statuses if one not in together]
         statuses = together
-    text = "runs alone instead of joining (give it the ensemble's servers, as in ZOO_SERVERS)"
+    text = (
+        "is running alone instead of joining the ensemble (configure its server list, for example "
+        "in ZOO_SERVERS)"
+    )
     others = dict.fromkeys(apart, text)
     unsupported = (
         *(f"{one.why}." for one in failed if isinstance(one, Unsupported)),
@@ -270,7 +280,10 @@ def combine(
     if not statuses:
         why = f"No server confirmed the member list ({'; '.join(one.why for one in failed)})."
         if len(failed) == 1 and failed[0].why.endswith(_NO_LEADER):
-            why += " A leader says that too with leaderServes=no, which is not supported."
+            why += (
+                " A leader with leaderServes=no also responds this way, and that setting is not "
+                "supported."
+            )
         return RaftView((), Membership.UNKNOWN, {}, (why,), unsupported, others), None
     leaders = [one for one in statuses if one.mode == "leader"]
     source = max(statuses, key=lambda one: (one.epoch, one in leaders, one.zxid))
@@ -278,13 +291,15 @@ def combine(
     unknown = []
     if len(leaders) > 1:
         unknown.append(
-            f"{' and '.join(one.address for one in leaders)} each lead and commit writes. If that "
-            "lasts, they belong to different ensembles: give all servers the same list."
+            f"{' and '.join(one.address for one in leaders)} are each acting as the leader and "
+            "committing writes. If this persists, they are in different ensembles. Configure the "
+            "same server list on every node."
         )
     if not leaders and (idle := [one.why for one in failed if one.why.endswith(_NO_LEADER)]):
         unknown.append(
-            f"Followers commit writes, but no server says that it leads ({'; '.join(idle)}). If "
-            "that lasts, the leader serves no client: leaderServes=no is not supported."
+            "Followers are committing writes, but no server reports being the leader "
+            f"({'; '.join(idle)}). If this persists, the leader is not serving clients "
+            "(leaderServes=no), which is not supported."
         )
     members = tuple(_members(source.ensemble, statuses, static=static))
     unknown += [

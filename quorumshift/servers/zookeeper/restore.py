@@ -14,15 +14,17 @@ def steps(target: Target) -> list[ManualStep]:
         f'  --data-binary @{FILE} "${{ADMIN_URL:?}}/commands/restore"',
     )
     how = (
-        "set ADMIN_URL to its AdminServer, and LOGIN to USER:PASSWORD of a user with all rights on "
-        "the root znode, and run this."
+        "set ADMIN_URL to its AdminServer URL, set LOGIN to the USER:PASSWORD of a user with all "
+        "permissions on the root znode, and run this command."
     )
     if target.containers:
         return [
-            ManualStep("Keep all clients away. Start the servers on empty data directories."),
+            ManualStep(
+                "Block all client traffic, then start the servers with empty data directories."
+            ),
             ManualStep(f"For each server, {how}", command),
         ]
     return [
         ManualStep(f"Start a standalone server. Then {how}", command),
-        ManualStep("Copy its znodes, without /zookeeper, to a new ensemble."),
+        ManualStep("Copy that server's znodes, except /zookeeper, to a new ensemble."),
     ]

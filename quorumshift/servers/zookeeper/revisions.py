@@ -17,16 +17,22 @@ def judge(container: Container, serving: Container) -> Iterator[Finding]:
     yield from _version(_minor(container), _minor(serving))
     new, old = _variables(container), _variables(serving)
     if old.get("ZOO_MY_ID") not in (None, new.get("ZOO_MY_ID", "1")):
-        seen = f"ZOO_MY_ID was {old['ZOO_MY_ID']}, and is {new.get('ZOO_MY_ID', 'not set')}"
-        yield Finding("server id", seen, "keep it: the others list this node under its old id")
+        seen = f"ZOO_MY_ID was {old['ZOO_MY_ID']} and is now {new.get('ZOO_MY_ID', 'not set')}"
+        yield Finding(
+            "server id",
+            seen,
+            "keep the previous ID, which the other servers use to identify this node",
+        )
     if (before := _listed(old)) and (after := _listed(new)) != before:
-        seen = f"ZOO_SERVERS listed {', '.join(before)}, and lists {', '.join(after) or 'nobody'}"
-        fix = "keep the list: servers with different lists may form two quorums"
+        seen = (
+            f"ZOO_SERVERS changed from {', '.join(before)} to {', '.join(after) or 'an empty list'}"
+        )
+        fix = "keep the previous list, because servers with different lists could form two quorums"
         yield Finding("member list", seen, fix)
     command = " ".join((container.get("healthCheck") or {}).get("command") or ())
     if re.search(r"zkServer\.sh\W+status|zkCli\.sh", command):
-        seen = "it fails on every node when the quorum is lost, and ECS then stops all tasks"
-        fix = "check the port instead, as with `nc -z localhost 2181`"
+        seen = "if the quorum is lost, this check fails on every node and ECS stops all tasks"
+        fix = "check the port instead, for example with `nc -z localhost 2181`"
         yield Finding("health check", seen, fix, unsure=True)
 
 
@@ -35,12 +41,14 @@ def _version(new: int | None, old: int | None) -> Iterator[Finding]:
     if new is None:
         return
     if (3, new) < OLDEST:
-        yield Finding("version", f"the image is ZooKeeper 3.{new}", f"choose another: {SUPPORTED}")
+        yield Finding(
+            "version", f"the image is ZooKeeper 3.{new}", f"use a different image ({SUPPORTED})"
+        )
     elif old is not None and new > old + 1:
-        fix = f"deploy 3.{old + 1} first, unless you have seen the two work together"
+        fix = f"deploy 3.{old + 1} first, unless you have tested the two versions together"
         yield Finding("version", f"3.{old} to 3.{new} skips a version", fix, unsure=True)
     elif old is not None and new < old:
-        fix = f"make sure that 3.{new} reads the data of 3.{old}"
+        fix = f"make sure that 3.{new} can read data written by 3.{old}"
         yield Finding("version", f"3.{old} to 3.{new} is a downgrade", fix, unsure=True)
 
 

@@ -14,11 +14,11 @@ from quorumshift.servers.snapshots import PIECE, failures
 from quorumshift.servers.zookeeper.config import PAGE
 
 _PATH = "/commands/snapshot?streaming=true"
-_RIGHTS = "Put a user with all rights on / into raft.secret"
+_RIGHTS = "Store the credentials of a user with all permissions on / in raft.secret"
 _REFUSALS: dict[int, str] = {
     HTTPStatus.UNAUTHORIZED: _RIGHTS,
     HTTPStatus.FORBIDDEN: _RIGHTS,
-    HTTPStatus.NOT_FOUND: "It must run ZooKeeper 3.9 or later",
+    HTTPStatus.NOT_FOUND: "Upgrade to ZooKeeper 3.9 or later",
     HTTPStatus.SERVICE_UNAVAILABLE: "Set admin.snapshot.enabled=true",
 }
 
@@ -35,8 +35,8 @@ class AdminServer:
         known = self._access.known
         if not (user := f"{known.username}:{known.password}").isascii() or " " in user:
             raise SnapshotFailed(
-                "no snapshot was saved: the AdminServer takes only a user and a password in ASCII, "
-                "without spaces. Change them in raft.secret"
+                "no snapshot was saved: the AdminServer only accepts ASCII usernames and "
+                "passwords without spaces. Change the credentials in raft.secret"
             )
         security = replace(self._access.security, token=f"digest {user}", old_token="")
         request = (address, self._port, _PATH, {}, seconds, security, "GET")
@@ -45,13 +45,13 @@ class AdminServer:
             http.request(*request, connect_seconds=CONNECT_SECONDS) as reply,
         ):
             size = reply.getheader("snapshot_size", "")
-            seen = f"its AdminServer answered with HTTP {reply.status}"
+            seen = f"the AdminServer returned HTTP {reply.status}"
             # Before 3.9 it reports an unknown command in a body, with the status 200.
             status = HTTPStatus.NOT_FOUND if reply.status == HTTPStatus.OK else reply.status
             if not size and status in _REFUSALS:
                 raise SnapshotFailed(
-                    f"no snapshot was saved: {address}: {seen}, and sent none. {_REFUSALS[status]} "
-                    f"({PAGE}), or set raft.snapshot_days to 0"
+                    f"no snapshot was saved: on {address}, {seen} without a snapshot. "
+                    f"{_REFUSALS[status]} ({PAGE}), or set raft.snapshot_days to 0"
                 )
             if reply.status != HTTPStatus.OK:
                 raise NoReply(seen)
@@ -60,4 +60,4 @@ class AdminServer:
                 left -= len(piece)
                 yield piece
             if left:
-                raise NoReply("the snapshot ended early")
+                raise NoReply("the snapshot is truncated")

@@ -135,14 +135,14 @@ class Gateway:
             if status == HTTPStatus.OK:
                 return json.loads(answer)
         except (*wire.BROKEN, ValueError) as error:
-            raise Refused(f"{address} does not answer: {error}") from None
+            raise Refused(f"{address} did not respond: {error}") from None
         error = _error(answer)
-        reason = str(error.get("message") or error.get("error") or "no reason")
+        reason = str(error.get("message") or error.get("error") or "no reason given")
         if any(words in reason for words in _NEEDS_USER):
-            raise Unauthenticated(f"{address} answered {reason!r}")
+            raise Unauthenticated(f"{address} returned {reason!r}")
         if error.get("code") == _INVALID_ARGUMENT:
             raise Invalid(reason)
-        raise Declined(f"{address} answered {status}: {reason}")
+        raise Declined(f"{address} returned {status}: {reason}")
 
     async def call(
         self, address: str, path: str, body: bytes, seconds: float, method: str = "POST"
@@ -152,7 +152,7 @@ class Gateway:
             async with asyncio.timeout(seconds):
                 return await self.post(address, path, body, method)
         except TimeoutError:
-            raise Silent(f"{address} did not answer {path} within {seconds:.2f} s") from None
+            raise Silent(f"{address} did not respond to {path} within {seconds:.2f} s") from None
 
     async def status(self, address: str, seconds: float) -> Status:
         """Ask one member about itself; it needs no quorum to answer."""
@@ -188,7 +188,7 @@ def _expected(address: str) -> Iterator[None]:
     try:
         yield
     except (Invalid, LookupError, TypeError, ValueError, AttributeError) as error:
-        raise Declined(f"{address} does not answer as etcd does: {error!r}") from None
+        raise Declined(f"{address} did not return a valid etcd response: {error!r}") from None
 
 
 def _member(parsed: Any) -> Member:
@@ -406,7 +406,7 @@ class View:
                 self._elect(Leader(status.raft_id, address, status.term))
         except Unauthenticated as error:
             if not self.locked_out:
-                log.error("%s: no leader can be found. Set %s to name:password", error, USER)
+                log.error("cannot find the leader: %s. Set %s to name:password", error, USER)
             self.responder, self.locked_out = address, True
         except NoAnswer:
             if self.responder == address:

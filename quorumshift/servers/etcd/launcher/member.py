@@ -48,7 +48,7 @@ _STOP_SECONDS = 1.0
 _REVISIONS_AHEAD = 1_000_000_000
 """Added by a restore, so that watchers list again and miss nothing (etcd-io/etcd issue 16028)."""
 _RESERVED_OPTIONS = re.compile(
-    r"name|(data|wal)-dir|listen-(client|peer)-urls|advertise-client-urls|initial-advertise-peer-urls"
+    "name|(data|wal)-dir|listen-(client|peer)-urls|advertise-client-urls|initial-advertise-peer-urls"
     r"|initial-cluster.*|force-new-cluster|config-file|discovery.*|enable-grpc-gateway|proxy"
     r"|(peer-)?(cert-file|key-file|trusted-ca-file|auto-tls)"
 )
@@ -94,12 +94,15 @@ async def check(options: Sequence[str], environment: Mapping[str, str] = os.envi
             given[name] = name.removeprefix("ETCD_").lower().replace("_", "-")
     for written, option in given.items():
         if _RESERVED_OPTIONS.fullmatch(option):
-            raise LaunchError(f"{written.partition('=')[0]} is set by the launcher; remove it")
+            raise LaunchError(
+                f"{written.partition('=')[0]} is managed by the launcher. Remove it from the "
+                "container's settings"
+            )
     # With the options: etcd refuses one that it does not know before it prints its version.
     version = version_of(await output("etcd", *options, "--version"))
-    shown = ".".join(map(str, version)) or "of an unknown version"
+    shown = ".".join(map(str, version)) or "(unknown version)"
     if version < OLDEST:
-        raise LaunchError(f"etcd {shown} is too old; use the latest 3.5 release in the image")
+        raise LaunchError(f"etcd {shown} is too old. Use the latest 3.5 release in the image")
     return shown
 
 
@@ -251,8 +254,8 @@ class Membership:
         data are not needed."""
         if self.etcd.has_data:  # the container was started again, on its disk
             raise LaunchError(
-                f"{self._task.directory / 'etcd'} holds the data of an earlier launcher, whose "
-                "member this one cannot take over; give each task an empty disk"
+                f"{self._task.directory / 'etcd'} contains data from a previous run, which the "
+                "launcher cannot reuse. Start each task with an empty disk"
             )
         failures = 0
         while True:
@@ -262,11 +265,11 @@ class Membership:
             failures = 0 if code is None else failures + 1
             # One that joins exits if the peer that it asks for the member list is behind.
             if code is not None and (start.token or failures == _STARTS):
-                raise LaunchError(f"etcd {ending(code)} at its start; its log above says why")
+                raise LaunchError(f"etcd {ending(code)} during startup. See its log above")
             await asyncio.sleep(WATCHFUL_SECONDS * failures)
 
     async def _wait_for_start(self) -> Start:
-        log.info("waiting to be admitted, or to be named as a bootstrap node")
+        log.info("waiting to be added to the cluster or selected as a bootstrap node")
         self._view.watchful = True
         while self._start is None:
             members = () if self._restoring else self._view.members
@@ -279,7 +282,7 @@ class Membership:
     async def _run_until_removed(self, start: Start) -> int | None:
         """Run etcd until its member is removed. Return its exit code if it ends without data."""
         clock = asyncio.get_running_loop().time
-        log.info("etcd starts, with the members %s", ", ".join(start.members))
+        log.info("starting etcd with members %s", ", ".join(start.members))
         failures = 0
         while True:
             began, alone, self._alone = clock(), self._alone, False
@@ -293,16 +296,18 @@ class Membership:
                 self._removed.add(start.raft_id)
                 self.etcd.wipe()
                 self.taken_out.set()
-                log.info("our member was removed from the cluster; its data are deleted")
+                log.info(
+                    "this member was removed from the cluster, and its local data has been deleted"
+                )
                 return None
             failures = 1 if clock() - began > _STEADY_SECONDS else failures + 1
             if members is not None and failures >= _STARTS:
                 raise LaunchError(
-                    f"etcd {ending(code)}, {failures} times in a row; its log above says why. "
-                    "The others have a quorum, so this task stops"
+                    f"etcd {ending(code)} ({failures} failures in a row). See its log above. "
+                    "Stopping this task, because the other members have a quorum"
                 )
             # Without a quorum the task never exits: its disk may hold the last copy.
-            log.warning("etcd %s; it is started again on its data", ending(code))
+            log.warning("etcd %s. Restarting it with its existing data", ending(code))
 
     def _is_listed(self, start: Start, members: Sequence[Member]) -> bool:
         return any(one.name == self.etcd.name or one.raft_id == start.raft_id for one in members)
@@ -322,7 +327,7 @@ class Membership:
 
     def bootstrap(self, record: Bootstrap) -> None:
         """Start as one of the first voters. All of them make the same ids from the same record."""
-        log.info("this task is a bootstrap node of the cluster %s", record.cluster)
+        log.info("this task is a bootstrap node for cluster %s", record.cluster)
         names = {at: member_name(at, node) for at, node in record.nodes.items()}
         self._start = Start(names, record.cluster)
 
@@ -330,14 +335,16 @@ class Membership:
         """Start member ``raft_id`` again as a cluster of one. Raises ``Conflict`` if it is not
         ours, or if a quorum answers."""
         if await self.confirmed_members() is not None:
-            raise Conflict("a quorum answers, so no member may be started alone")
+            raise Conflict(
+                "cannot restart as a single-member cluster, because the cluster still has a quorum"
+            )
         try:
             ours = (await self._gateway.members(self._task.address, _ASK_SECONDS)).told_by
         except NoAnswer as error:
-            raise Conflict(f"the member of this task does not answer: {error}") from None
+            raise Conflict(f"etcd in this task did not respond: {error}") from None
         if ours != raft_id:
-            raise Conflict(f"the member of this task is {ours}, not {raft_id}")
-        log.warning("etcd is started again as a cluster of its own, as the operator has asked")
+            raise Conflict(f"this task runs member {ours}, not {raft_id}")
+        log.warning("restarting etcd as a single-member cluster at the operator's request")
         self._alone = True
         await self.etcd.stop()
 
@@ -345,7 +352,7 @@ class Membership:
         """Start a cluster of one from a snapshot. Raises ``Conflict`` if this task has data, if a
         quorum answers, or if it is no snapshot."""
         if self.has_data:
-            raise Conflict("this task has the data of a member")
+            raise Conflict("this task already has cluster data")
         task, self._restoring = self._task, True
         start = Start({task.address: self.etcd.name}, f"restored-{task.node}")
         file = task.directory / "snapshot.db"
@@ -354,7 +361,7 @@ class Membership:
                 async for piece in snapshot:
                     saved.write(piece)
             if await self.confirmed_members() is not None:
-                raise Conflict("a quorum answers, so no cluster may be started")
+                raise Conflict("cannot restore a snapshot, because the cluster still has a quorum")
             await self.etcd.restore(file, start)
             self._start = start
         except (LaunchError, OSError) as error:
@@ -362,7 +369,7 @@ class Membership:
         finally:
             file.unlink(missing_ok=True)
             self._restoring = False
-        log.warning("etcd is started from a snapshot, as the operator has asked")
+        log.warning("starting etcd from a snapshot at the operator's request")
 
 
 def launch(options: Sequence[str], health_socket: str) -> int:
@@ -389,7 +396,7 @@ async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
     }
     check_ports(task.address, ports)
     if not os.access(task.directory, os.W_OK):
-        raise LaunchError(f"cannot write to {task.directory}; etcd keeps its data there")
+        raise LaunchError(f"cannot write to {task.directory}, where etcd stores its data")
     certificate = await issue(task)
     etcd = Etcd(task, options, certificate)
     identity = certificate.client() if certificate else None
@@ -401,7 +408,7 @@ async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
         await proxy.listen()
     await ControlPort(task, membership).listen()
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
-    log.info("etcd %s; users connect to %s:%d", version, task.address, task.service_port)
+    log.info("using etcd %s, client endpoint %s:%d", version, task.address, task.service_port)
 
     async def shut_down() -> None:
         """After SIGTERM keep etcd running, so that its vote can be removed first."""

@@ -51,7 +51,7 @@ _OF_A_VOTER = re.compile(r"/(health|readyz|version)|/v3\w*/maintenance/snapshot"
 _LEADER_SECONDS = 2.5
 _GREETING_SECONDS = 1.5
 """With the wait for a leader, less than a load balancer gives its gRPC health check."""
-_NO_MEMBER = "no member of etcd answers"
+_NO_MEMBER = "no etcd member responded"
 
 
 class _Full(Exception):
@@ -143,11 +143,11 @@ class Proxy:
             async for piece in client.pieces():
                 body += piece
                 if len(body) > _REQUEST_BYTES:
-                    raise wire.Malformed(f"the body has more than {_REQUEST_BYTES:,} bytes")
+                    raise wire.Malformed(f"the body exceeds {_REQUEST_BYTES:,} bytes")
                 if len(body) > wire.PIECE:
                     self._held, counted = self._held + len(piece), counted + len(piece)
                     if self._held > _HELD_BYTES:
-                        raise _Full("too many long requests are in progress; send this one again")
+                        raise _Full("too many large requests are in progress; try again")
             whole = bytes(body)
             body.clear()
             yield whole
@@ -167,7 +167,10 @@ class Proxy:
         path, missing = wire.path_of(head), _NO_MEMBER
         if _OF_THIS_MEMBER.match(path):
             upstream = await _open(self._http1, self._task.address)
-            missing = f"{path} concerns one member, and the task {self._task.address} runs none"
+            missing = (
+                f"{path} is a per-member endpoint, and task {self._task.address} is not running "
+                "an etcd member"
+            )
         elif _OF_A_VOTER.match(path):
             upstream = await self._to_voter(self._http1)
         else:
@@ -353,7 +356,7 @@ class Forwarder:
         """Answer the request. Raises one of ``wire.BROKEN`` if an answer breaks off half-way."""
         clock = asyncio.get_running_loop().time
         deadline, pause = clock() + _RETRY_SECONDS, _PAUSE_SECONDS
-        reason = "no member of etcd leads"
+        reason = "the etcd cluster has no leader"
         while (left := deadline - clock()) > 0:
             if leader := await self._view.find_leader(left):
                 try:
@@ -365,7 +368,7 @@ class Forwarder:
                 self._view.doubt(leader)
                 await asyncio.sleep(pause)
                 pause = min(2 * pause, 10 * _PAUSE_SECONDS)
-        return request.fail(f"not served within {_RETRY_SECONDS:.0f} s: {reason}")
+        return request.fail(f"request timed out after {_RETRY_SECONDS:.0f} s: {reason}")
 
     async def _try(self, request: Request, leader: Leader) -> None:
         head, before = request.head, self._revision
@@ -387,8 +390,8 @@ class Forwarder:
             raise _Retry(str(unsent)) from None
         except wire.BROKEN as broken:
             if answering:  # not Malformed: that would blame the client
-                raise EOFError("the answer broke off") from None
-            reason = f"the leader {leader.address} did not answer"
+                raise EOFError("the response was interrupted") from None
+            reason = f"the leader {leader.address} did not respond"
             if reads:
                 raise _Retry(reason) from None
             self._view.doubt(leader)
@@ -397,7 +400,7 @@ class Forwarder:
                 raise _Unknown(reason) from None
             return await self._settle(request, leader, before)
         if reads or any(words in error for words in _NOT_APPLIED):
-            raise _Retry(f"the leader {leader.address} answered {error.decode(errors='replace')}")
+            raise _Retry(f"the leader {leader.address} returned {error.decode(errors='replace')}")
         request.client.respond(answer.status_code, answer.headers, error)
         return None
 
@@ -415,7 +418,7 @@ class Forwarder:
 
     async def _settle(self, request: Request, dead: Leader, before: int) -> None:
         """Decide a put whose connection broke; ``before``: a revision from before it was sent."""
-        unknown = _Unknown(f"the leader {dead.address} died")
+        unknown = _Unknown(f"lost the connection to the leader {dead.address}")
         try:
             put = json.loads(request.body)
             if not before or not set(put) <= {"key", "value", "lease"}:
@@ -442,7 +445,7 @@ class Forwarder:
         now = await self._txn(request, leader, [{"request_range": {"key": key}}])
         newest = int(now["header"]["revision"])
         if not 0 <= newest - before <= _REVISIONS:
-            raise LookupError("the history is too long, or another cluster's")
+            raise LookupError("the key history is too long or belongs to another cluster")
         reads = [
             {"request_range": {"key": key, "revision": revision}}
             for revision in range(before + 1, newest + 1)
@@ -529,7 +532,10 @@ class Relay:
     def end(self) -> None:
         """End open streams with UNAVAILABLE, after which etcd's client resumes a watch. If the
         connection only closed after a GOAWAY, that of 3.5.1 would cancel the watch for good."""
-        ends = (_status(stream, b"", "the member has gone") for stream in self._streams)
+        ends = (
+            _status(stream, b"", "the etcd member is no longer available")
+            for stream in self._streams
+        )
         self._client.write(b"".join(ends))
 
 
@@ -549,7 +555,7 @@ async def _whole_frame(reader: wire.Reader) -> bytes:
         head = await reader.readexactly(9)
         size = int.from_bytes(head[:3])
         if len(whole) + len(head) + size > _FRAME_BYTES:
-            raise wire.Malformed("a block of headers does not end")
+            raise wire.Malformed("the header block is too large")
         whole += head + await reader.readexactly(size)
         if head[3] not in (_HEADERS, _CONTINUATION) or head[4] & _END_HEADERS:
             return bytes(whole)

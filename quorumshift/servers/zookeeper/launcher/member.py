@@ -88,11 +88,16 @@ def read_options(arguments: Sequence[str], environment: Mapping[str, str]) -> di
     for number, entry in enumerate((*environment.get("ZOO_CFG_EXTRA", "").split(), *arguments), 1):
         key, equals, value = entry.partition("=")
         if not equals:  # it is not quoted: it may be a part of a password
-            raise LaunchError(f"entry {number} of ZOO_CFG_EXTRA and the command is not key=value")
+            raise LaunchError(
+                f"option {number} (counting ZOO_CFG_EXTRA, then the command arguments) is not in "
+                "key=value format"
+            )
         options[key] = value
     for key in (*options, *(name for name in environment if name.startswith("ZOO_"))):
         if _RESERVED.fullmatch(key):
-            raise LaunchError(f"{key} is set by the launcher; remove it")
+            raise LaunchError(
+                f"{key} is managed by the launcher. Remove it from the container's settings"
+            )
     options["4lw.commands.whitelist"] += ",srvr,conf,hash"
     return options
 
@@ -119,7 +124,7 @@ class Member:
 
     def bootstrap(self, record: Bootstrap) -> None:
         """Start as one of the first voters. All of them make the same ids from the same record."""
-        log.info("this task is a bootstrap node of the cluster %s", record.cluster)
+        log.info("this task is a bootstrap node for cluster %s", record.cluster)
         task = self._task
         rest = f"{task.peer_port}:{ELECTION_PORT}:participant"
         port = PLAIN_PORT if self._tls else task.raft_port
@@ -129,22 +134,22 @@ class Member:
 
     async def restart_alone(self, raft_id: str) -> None:
         """Raise ``Conflict``."""
-        raise Conflict("ZooKeeper's launcher cannot restart a member alone")
+        raise Conflict("the ZooKeeper launcher cannot restart a node as a single-member cluster")
 
     async def restore(self, snapshot: AsyncIterator[bytes]) -> None:
         """Raise ``Conflict``."""
-        raise Conflict("ZooKeeper's launcher cannot restore a snapshot")
+        raise Conflict("the ZooKeeper launcher cannot restore a snapshot")
 
     async def live(self) -> None:
         """Run until cancelled. Raises :class:`LaunchError` if the server cannot be kept running and
         its data are not needed."""
         if self.has_data:  # the container was started again, on its disk
             raise LaunchError(
-                f"{self._directory} holds the data of an earlier launcher, whose member this one "
-                "cannot take over; give each task an empty disk"
+                f"{self._directory} contains data from a previous run, which the launcher cannot "
+                "reuse. Start each task with an empty disk"
             )
         while True:
-            log.info("waiting to be admitted, or to be named as a bootstrap node")
+            log.info("waiting to be added to the cluster or selected as a bootstrap node")
             while not self.has_data:
                 found = await self._ask_peers()
                 if found and found.admits(self._task.address) and not self.has_data:
@@ -153,12 +158,14 @@ class Member:
                     await asyncio.sleep(_POLL_SECONDS)
             await self._run_until_removed()
             shutil.rmtree(self._directory)
-            log.info("our member was removed from the ensemble; its data are deleted")
+            log.info(
+                "this member was removed from the ensemble, and its local data has been deleted"
+            )
 
     async def _run_until_removed(self) -> None:
         clock, failures = asyncio.get_running_loop().time, 0
         address, myid = self._task.address, (self._directory / "myid").read_text()
-        log.info("ZooKeeper starts as server.%s", myid)
+        log.info("starting ZooKeeper as server.%s", myid)
         served = False
         while True:
             began = clock()
@@ -176,11 +183,11 @@ class Member:
             failures = 1 if clock() - began > _STEADY_SECONDS else failures + 1
             others_serve = await self._ask_peers() is not None
             if others_serve and (failures >= _STARTS or not served):
-                raise LaunchError(f"{what}; its log above says why")
+                raise LaunchError(f"{what}. See its log above")
             # Without a quorum the task never exits: its disk may hold the last copy.
             if not (others_serve or any(self._directory.glob("version-2/log.*"))):
-                raise LaunchError(f"{what} before it had any data; its log above says why")
-            log.warning("%s; it is started again on its data", what)
+                raise LaunchError(f"{what} before storing any data. See its log above")
+            log.warning("%s. Restarting it with its existing data", what)
 
     def _configure(self, listing: Listing) -> None:
         """Write ``myid`` and ``zoo.cfg``. From then on the server keeps that file up to date."""
@@ -263,7 +270,7 @@ async def _run(task: Task, options: Mapping[str, str], health_socket: str) -> No
     if not shutil.which(_PROGRAM):
         raise LaunchError(f"{_PROGRAM} is not on the image's PATH")
     if not os.access(task.directory, os.W_OK):
-        raise LaunchError(f"cannot write to {task.directory}; ZooKeeper keeps its data there")
+        raise LaunchError(f"cannot write to {task.directory}, where ZooKeeper stores its data")
     ports = {
         "raft.port": task.raft_port,
         "raft.peer_port": task.peer_port,
