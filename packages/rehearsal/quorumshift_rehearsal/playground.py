@@ -43,7 +43,7 @@ def play(tell: Callable[[str], None], put: Callable[[str], None]) -> None:
         put(shlex.join(["export", *(f"{name}={value}" for name, value in stage.variables.items())]))
         tell("Press Enter to redeploy all three services at once, or Ctrl-C to quit.")
         tell(f"Task events and notifications appear below. Logs: {folder}")
-        stage.listen(lambda event: tell(_text(event)) if event.kind in _SHOWN else None)
+        stage.listen(lambda event: tell(event_text(event)) if event.kind in _SHOWN else None)
         with contextlib.suppress(KeyboardInterrupt, Interrupted):
             while not stage.world.stopping.wait(0.1):  # a signal does not end a longer wait
                 if _has_pressed_enter():
@@ -96,8 +96,21 @@ def are_healthy(addresses: Iterable[str]) -> bool:
     return False
 
 
-def _text(event: Event) -> str:
+def event_text(event: Event) -> str:
+    """Render a task event, an error or a notification for the terminal."""
     if event.kind != "notification":
         return log_line(f"{event.kind:<9}", event.text, sys.stderr)
-    body = (log_line(f"{'':9}| ", line, sys.stderr) for line in event.data["message"].splitlines())
+    lines = _readable(event.data["message"]).splitlines()
+    body = (log_line(f"{'':9}| ", line, sys.stderr) for line in lines)
     return "\n".join([log_line("message  ", event.text, sys.stderr), *body])
+
+
+def _readable(message: str) -> str:
+    """Summarize the JSON that a CloudWatch alarm publishes, and leave other messages unchanged.
+    An alarm's description explains the problem, so it's shown only when the alarm fires."""
+    try:
+        alarm = json.loads(message)
+        description = alarm["AlarmDescription"] if alarm["NewStateValue"] == "ALARM" else ""
+        return "\n".join(filter(None, (description, alarm["NewStateReason"])))
+    except (ValueError, TypeError, KeyError):
+        return message
