@@ -28,7 +28,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         type=Path,
         action="append",
         metavar="FILE",
-        help="a service's configuration; several may be given (default quorumshift.toml)",
+        help="a service's configuration file; can be repeated (default: quorumshift.toml)",
     )
     # The command ``cdk`` passes the output folder in this variable.
     parser.add_argument("--output", type=Path, default=os.environ.get("CDK_OUTDIR", "cdk.out"))
@@ -36,7 +36,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         "--overrides",
         type=json.loads,
         default={},
-        help='JSON, for every configuration: {"service.desired_count": 5}',
+        help='JSON overrides for every configuration file, such as {"service.desired_count": 5}',
     )
     parser.add_argument(
         "--libraries",
@@ -75,7 +75,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
 def _folder(text: str) -> Path:
     folder = Path(text)
     if not (folder / "python").is_dir():
-        raise argparse.ArgumentTypeError(f"there is no folder {folder / 'python'}")
+        raise argparse.ArgumentTypeError(f"folder {folder / 'python'} does not exist")
     return folder
 
 
@@ -86,31 +86,37 @@ def refuse_conflicts(loaded: Sequence[tuple[Path, Configuration]]) -> None:
         for key, name, remedy in _taken(configuration):
             other = owners.setdefault((key, name), path)
             if other is not path:
-                raise InvalidConfiguration(f'{path}: {key} is "{name}", as in {other}; {remedy}')
+                raise InvalidConfiguration(
+                    f'{path}: {key} "{name}" is also used in {other}. {remedy}'
+                )
 
 
 def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
     """List (key, name, remedy) for each resource that only one service may have. All other names in
     AWS are made from ``service.name``."""
     names, adopt = configuration.names, configuration.adopt
-    another = "give one of them another name"
+    another = "Rename one of them"
     yield "service.name", configuration.service.name, another
     # Even in two clusters: the log of the hooks and the metrics use this name.
     yield "names.service", names.store, another
     for service in configuration.ecs_services:
-        yield "an ECS service", f"{names.cluster}/{service}", "only one file may describe it"
+        yield (
+            "ECS service",
+            f"{names.cluster}/{service}",
+            "A service can be in only one configuration file",
+        )
     yield "names.family", names.family, another
     yield "names.application", names.application, another
     if not configuration.notifications.topic:
         yield "names.topic", names.topic, another
     if not adopt.cluster:
-        remedy = "only one stack can create it: rename one, or set adopt.cluster = true"
+        remedy = "Only one stack can create the cluster, so rename one or set adopt.cluster = true"
         yield "names.cluster", names.cluster, remedy
     if adopt.vpc and (namespace := configuration.discovery.cloud_map):
         yield "discovery.cloud_map", f"{namespace} in {adopt.vpc}", another
     for key in ("blue_target_group", "green_target_group"):
         if group := getattr(adopt, key):
-            yield "a target group", group, "each service needs two target groups of its own"
+            yield "target group", group, "Each service needs its own two target groups"
     if not adopt.load_balancer:
         return
     ports = configuration.load_balancer
@@ -120,8 +126,8 @@ def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
     ):
         if listener and configuration.created_for_ecs:
             rule = f"{listener} with priority {ports.rule_priority}"
-            yield "a rule", rule, "give one of them another load_balancer.rule_priority"
+            yield "listener rule", rule, "Change load_balancer.rule_priority in one of the files"
             continue
-        yield "a listener", f"{adopt.load_balancer}:{port}", "give one of them another port"
+        yield "listener", f"{adopt.load_balancer}:{port}", "Change the port in one of the files"
         if listener:
-            yield "a listener", listener, "each service needs two listeners of its own"
+            yield "listener", listener, "Each service needs its own two listeners"

@@ -99,7 +99,7 @@ class ReconcileRules(Construct):
             self,
             "Tasks",
             rule_name=f"{names.root}-tasks",
-            description=f"A task of {names.service} has started or stopped",
+            description=f"A task in {names.service} started or stopped",
             event_pattern=events.EventPattern(
                 source=["aws.ecs"],
                 detail_type=["ECS Task State Change"],
@@ -117,7 +117,7 @@ class ReconcileRules(Construct):
             self,
             "Service",
             rule_name=f"{names.root}-service",
-            description=f"{names.service} scales, is steady, or cannot stop tasks",
+            description=f"{names.service} scaled, reached a steady state, or could not stop tasks",
             event_pattern=events.EventPattern(
                 source=["aws.ecs"], detail_type=list(service_events), resources=arns.services()
             ),
@@ -132,7 +132,7 @@ class ReconcileRules(Construct):
                 self,
                 construct,
                 rule_name=f"{machine}-ended",
-                description=f"An execution of {machine} has ended; tasks may have changed",
+                description=f"A {machine} execution ended, so tasks may have changed",
                 event_pattern=execution_ended(arns, machine, statuses),
                 targets=[target],
             )
@@ -161,7 +161,7 @@ class MaintenanceRules(Construct):
             self,
             "Retirement",
             rule_name=f"{root}-retirement",
-            description="AWS Health announces the retirement of Fargate tasks",
+            description="AWS Health scheduled Fargate tasks for retirement",
             event_pattern=events.EventPattern(
                 source=[HEALTH], detail={"eventTypeCode": [RETIREMENT]}
             ),
@@ -173,7 +173,7 @@ class MaintenanceRules(Construct):
             self,
             "Draining",
             rule_name=f"{root}-draining",
-            description=f"An instance of {arns.names.cluster} is drained",
+            description=f"A container instance in {arns.names.cluster} is draining",
             event_pattern=events.EventPattern(
                 source=["aws.ecs"],
                 detail_type=[INSTANCE_CHANGED],
@@ -219,7 +219,7 @@ class WatchdogRules(Construct):
                 self,
                 construct,
                 rule_name=f"{machine}-watchdog",
-                description=f"An execution of {machine} has failed and may not have cleaned up",
+                description=f"A {machine} execution failed and may need cleanup",
                 event_pattern=execution_ended(arns, machine, ("ABORTED", "TIMED_OUT", "FAILED")),
                 targets=[targets.LambdaFunction(function, dead_letter_queue=undelivered)],
             )
@@ -244,7 +244,11 @@ class WakeRules(Construct):
             retention_period=kept,
             visibility_timeout=kept,
         )
-        accept(self.queue, "SQS3", "most tokens are never used, and none is of use later")
+        accept(
+            self.queue,
+            "SQS3",
+            "the queue holds short-lived task tokens that are not worth redelivering",
+        )
 
     def invoke(
         self, function: lambda_.IFunction, patterns: Mapping[str, events.EventPattern]
@@ -258,7 +262,8 @@ class WakeRules(Construct):
                 self,
                 what,
                 rule_name=f"{self._names.root}-wake-{what}",
-                description=f"A {what} of {self._names.service} has changed: poll it now",
+                description=f"Triggers an immediate poll when a {what} for {self._names.service} "
+                "changes state",
                 event_pattern=pattern,
                 targets=[targets.LambdaFunction(function, max_event_age=soon)],
             )
@@ -276,7 +281,7 @@ class PeriodicSchedule(Construct):
         role = _scheduler_role(
             self,
             arns,
-            f"Calls {names.function(KEEP)} on a schedule",
+            f"Invokes {names.function(KEEP)} on a schedule",
             allow("lambda:InvokeFunction", arns.function(KEEP)),
             allow("sqs:SendMessage", arns.undelivered()),
         )
@@ -296,7 +301,7 @@ class PingSchedule(Construct):
         role = _scheduler_role(
             self,
             arns,
-            f"Keeps the functions of {arns.names.service} active",
+            f"Keeps the Lambda functions for {arns.names.service} active",
             allow("states:StartExecution", arns.state_machine(arns.names.pings)),
         )
         _pings(self, arns, role)
@@ -344,7 +349,7 @@ class GuardSchedules(Construct):
         role = _scheduler_role(
             self,
             arns,
-            f"Schedules of {names.root}",
+            f"Runs the schedules for {names.root}",
             allow("lambda:InvokeFunction", *map(arns.function, invoked)),
             allow("states:StartExecution", pings, *([deploy] if has_canary else [])),
             allow("sqs:SendMessage", arns.undelivered()),
@@ -375,7 +380,7 @@ def _pings(scope: Construct, arns: Arns, role: iam.IRole) -> None:
         scope,
         "Pings",
         name=arns.names.pings,
-        description="Keeps the functions active; the calls do nothing",
+        description="Pings the Lambda functions so that they do not become inactive",
         schedule_expression=_TWICE_A_WEEK,
         flexible_time_window=_window(0),
         state="ENABLED",
@@ -394,8 +399,8 @@ def _periodic(
         scope,
         "Schedule",
         name=names.reconciler,
-        description=f"Reconciles the locks, votes, scaling and deployments of {names.service} "
-        "when no execution does",
+        description=f"Reconciles locks, voters, scaling and deployments for {names.service} when "
+        "no execution is managing them",
         schedule_expression=f"rate({EVERY_SECONDS // 60} minutes)",
         flexible_time_window=_window(0),
         state="ENABLED",
@@ -416,8 +421,8 @@ def _canary(
         scope,
         "Canary",
         name=names.canary,
-        description=f"Deploys the current revision of {names.service} again, as a canary, "
-        "unless another deployment is under way. See [schedule] in quorumshift.toml",
+        description=f"Redeploys the current revision of {names.service} as a canary, unless "
+        "another deployment is in progress. See [schedule] in quorumshift.toml",
         schedule_expression=settings.expression,
         schedule_expression_timezone=settings.time_zone,
         flexible_time_window=_window(settings.window_minutes),

@@ -84,7 +84,7 @@ class ImageBuild(Construct):
             self,
             "Project",
             project_name=names.project,
-            description=f"Builds the image of {names.service} from one commit",
+            description=f"Builds the {names.service} image from a commit",
             role=self._role(arns, group),
             source=codebuild.Source.git_hub(
                 owner=owner,
@@ -113,7 +113,7 @@ class ImageBuild(Construct):
         accept(
             project,
             "CB4",
-            "the key would encrypt artifacts and caches, but there are none: images go to ECR",
+            "the project has no artifacts or caches to encrypt, and pushes its images to ECR",
         )
 
     def _role(self, arns: Arns, group: str) -> iam.IRole:
@@ -139,7 +139,7 @@ class ImageBuild(Construct):
             self,
             "Role",
             service="codebuild",
-            description="Builds and pushes the image of one service",
+            description="Builds and pushes the service's image",
             source=arns.project(),
             statements=statements,
         )

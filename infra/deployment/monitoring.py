@@ -27,18 +27,19 @@ from quorumshift.names import KEEP, Names
 
 _USE = ("kms:Decrypt", "kms:GenerateDataKey*")
 _STOPS = (
-    "A running deployment is stopped and rolled back. What runs and what serves: "
-    "`quorumshift status`."
+    "Any deployment in progress is stopped and rolled back. Run `quorumshift status` to see which "
+    "version is serving traffic."
 )
-_ENDS = {"ExecutionsFailed": ("failed", "has failed"), "ExecutionsTimedOut": ("late", "timed out")}
+_ENDS = {"ExecutionsFailed": ("failed", "failed"), "ExecutionsTimedOut": ("late", "timed out")}
 _DEPLOY = (
-    "What happened: `quorumshift watch`. What runs and what serves: `quorumshift status`. A "
-    "deployment that was rolled back also counts as failed. If no other message explains it, the "
-    "functions cannot run."
+    "Run `quorumshift watch` to see what happened, and `quorumshift status` to see which version "
+    "is running. A rolled-back deployment also counts as failed. If you received no other "
+    "notification, the Lambda functions are unable to run."
 )
 _HANDOVER = (
-    "Where the votes are: `quorumshift plan`. How far the deployment is: `quorumshift status`. If "
-    "the deployment is not finished, it is rolled back by itself. Do not stop a task that votes."
+    "Run `quorumshift plan` to see which nodes are voters, and `quorumshift status` for the "
+    "deployment's progress. An unfinished deployment rolls back automatically. Do not stop a "
+    "voter's task."
 )
 _PERIOD = Duration.minutes(1)
 
@@ -114,7 +115,7 @@ class NotificationTopic(Construct):
         key = kms.Key(
             self,
             "Key",
-            description=f"Messages in the topic {names.topic}",
+            description=f"Encrypts messages in the SNS topic {names.topic}",
             enable_key_rotation=True,
             removal_policy=RemovalPolicy.DESTROY,  # a topic stores no messages
         )
@@ -180,19 +181,21 @@ class DeploymentAlarms(Construct):
             f"{colour}-response-time",
             target_metric(self._traffic, group, "TargetResponseTime", "Average", period),
             settings.response_time_seconds,
-            f"The mean response time of {colour} is over {settings.response_time_seconds:g} s.",
+            f"The {colour} target group's average response time is above "
+            f"{settings.response_time_seconds:g} s.",
         )
         self._add(
             f"{colour}-failed-requests",
             self._failed_percent(group, period),
             settings.failed_percent,
-            f"{colour.title()} answers over {settings.failed_percent:g} % of requests with 5xx.",
+            f"More than {settings.failed_percent:g}% of requests to the {colour} target group "
+            "returned a 5xx error.",
         )
         self._add(
             f"{colour}-unhealthy-hosts",
             target_metric(self._traffic, group, "UnHealthyHostCount", "Maximum", period),
             settings.unhealthy_hosts,
-            f"More than {settings.unhealthy_hosts} hosts of {colour} are unhealthy.",
+            f"The {colour} target group has more than {settings.unhealthy_hosts} unhealthy hosts.",
         )
 
     def _failed_percent(self, group: TargetGroupNames, period: Duration) -> cloudwatch.IMetric:
@@ -207,7 +210,7 @@ class DeploymentAlarms(Construct):
                     ("requests", "RequestCount"),
                 )
             },
-            label="failed requests, percent",
+            label="Failed requests (%)",
             period=period,
         )
 
@@ -242,7 +245,7 @@ class OperatingAlarms(Construct):
         queue: sqs.IQueue,
         topic: sns.ITopic,
         *,
-        cleans_up: str = "the watchdog",
+        cleans_up: str = "the watchdog function",
     ) -> None:
         super().__init__(scope, "OperatingAlarms")
         self._topic = topic
@@ -264,10 +267,10 @@ class OperatingAlarms(Construct):
         self._add(
             "Undelivered",
             names.undelivered,
-            f"An event or a message could not be delivered. It is kept for 14 days. To read it: "
-            f"aws sqs receive-message --queue-url $(aws sqs get-queue-url --queue-name "
-            f"{names.undelivered} --query QueueUrl --output text). If {cleans_up} failed, "
-            "locks or votes may be left: see `quorumshift status`.",
+            "An event or notification could not be delivered, and will stay in the dead-letter "
+            "queue for 14 days. To read it, run: aws sqs receive-message --queue-url $(aws sqs "
+            f"get-queue-url --queue-name {names.undelivered} --query QueueUrl --output text). If "
+            f"{cleans_up} failed, check `quorumshift status` for leftover locks or voters.",
             queue.metric_approximate_number_of_messages_visible(
                 statistic="Maximum", period=Duration.minutes(1)
             ),
@@ -275,10 +278,11 @@ class OperatingAlarms(Construct):
         unguarded = self._add(
             "Unguarded",
             names.unguarded,
-            "quorumshift cannot guard the quorum: `quorumshift status` and `quorumshift doctor` "
-            f"say why. Without data, {names.function(KEEP)} does not run: check its log and the "
-            f"schedule {names.reconciler}. The vote locks outlast that by half of "
-            "raft.lock_minutes.",
+            "quorumshift cannot protect the cluster's quorum. Run `quorumshift status` and "
+            "`quorumshift doctor` to find the cause. If this alarm has no data, the "
+            f"{names.function(KEEP)} function is not running, so check its logs and the "
+            f"{names.reconciler} schedule. Existing locks last for at least half of "
+            "raft.lock_minutes after the function stops.",
             cloudwatch.Metric(
                 namespace=NAMESPACE,
                 metric_name=METRIC,
@@ -331,9 +335,9 @@ class Dashboard(Construct):
         super().__init__(scope, "Dashboard")
         self._names, self._arns = names, arns
         words = self._words(has_hooks=traffic is not None)
-        executions = _graph("Executions of deploy", self._executions())
+        executions = _graph("Deployment executions", self._executions())
         tolerance = _graph(
-            "Nodes that may fail",
+            "Failure tolerance (nodes)",
             [self._polled(polled.TOLERANCE, "Minimum", Duration.seconds(EVERY_SECONDS))],
         )
         beside = self._traffic_graphs(traffic) if traffic else [tolerance]
@@ -347,7 +351,7 @@ class Dashboard(Construct):
                 [
                     _graph("Raft voters", [self._polled(polled.VOTERS, "Minimum")]),
                     _graph("Leader changes", [self._polled(polled.LEADER_CHANGES, "Sum")]),
-                    _graph("Lag, log entries", [self._polled(polled.LAG, "Maximum")]),
+                    _graph("Replication lag (log entries)", [self._polled(polled.LAG, "Maximum")]),
                 ],
             ],
         )
@@ -363,26 +367,27 @@ class Dashboard(Construct):
 
         green = self._polled(polled.GREEN_TRAFFIC, "Maximum")
         return [
-            _graph("Traffic of the green task set, percent", [green]),
-            _graph("Requests answered with 5xx", of_both("HTTPCode_Target_5XX_Count", "Sum")),
+            _graph("Traffic to green tasks (%)", [green]),
+            _graph("5xx responses", of_both("HTTPCode_Target_5XX_Count", "Sum")),
             _graph("Requests", of_both("RequestCount", "Sum")),
-            _graph("Response time, seconds", of_both("TargetResponseTime", "Average")),
+            _graph("Response time (seconds)", of_both("TargetResponseTime", "Average")),
             _graph("Healthy hosts", of_both("HealthyHostCount", "Minimum")),
         ]
 
     def _words(self, *, has_hooks: bool) -> str:
         """Write the dashboard's text. Its links stay in CloudWatch, so any partition works."""
         group = quote(evidence_group(self._names.store), safe="").replace("%", "$25")
-        machines = f"State machine: `{self._names.deploy}`. [Evidence]"
+        machines = f"State machine: `{self._names.deploy}`. [Evidence log]"
         if has_hooks:
             both = f"`{self._names.deploy}`, `{self._names.handover}`"
-            machines = f"State machines: {both}. [Evidence of the hooks]"
+            machines = f"State machines: {both}. [Hook results]"
         return (
-            f"**{self._names.service}**: what runs and what serves: `quorumshift status`. Follow a "
-            "deployment: `quorumshift watch`. Stop it and roll it back: `quorumshift stop`. Go "
-            "back to the previous revision: `quorumshift rollback`. Where the votes would go: "
-            f"`quorumshift plan`. {machines}(#logsV2:log-groups/log-group/"
-            f"{group}), [alarms](#alarmsV2:?search={self._names.root})"
+            f"**{self._names.service}**: Show the current state with `quorumshift status`. Follow "
+            "a deployment with `quorumshift watch`, or cancel it and roll back with `quorumshift "
+            "stop`. Return to the previous revision with `quorumshift rollback`. Preview a "
+            "deployment's steps with `quorumshift plan`. "
+            f"{machines}(#logsV2:log-groups/log-group/{group}), "
+            f"[alarms](#alarmsV2:?search={self._names.root})"
         )
 
     def _executions(self) -> list[cloudwatch.IMetric]:

@@ -89,7 +89,7 @@ class GuardMachines(Construct):
         values = {name: arns.function(name) for name in STATES} | made
         pinged = [name for name in PINGED if name in functions]
         grant = allow("lambda:InvokeFunction", *(made[name] for name in pinged))
-        role = _role(self, "Shared", f"State machines of {names.root}", [grant])
+        role = _role(self, "Shared", f"State machines for {names.root}", [grant])
         log_group = _logs(self, "Shared", names.root)
         files = (("Deploy", names.deploy, "guard"), ("Handover", names.handover, "repair"))
         for construct, name, file in files:
@@ -114,7 +114,7 @@ def _pings(functions: Sequence[str]) -> str:
     }
     return json.dumps(
         {
-            "Comment": "Keeps the functions active; the calls do nothing.",
+            "Comment": "Pings the Lambda functions so that they do not become inactive.",
             "StartAt": functions[0],
             "States": states | {"Pinged": {"Type": "Succeed"}},
         }
@@ -211,7 +211,7 @@ class GitHubRole(Construct):
                 {"StringEquals": {f"{ISSUER}:aud": AUDIENCE, f"{ISSUER}:sub": github.subject}},
             ),
             [*_statements(arns, names), *(registers if github.register else ())],
-            description=f"GitHub Actions: starts and follows deployments of {names.service}",
+            description=f"Lets GitHub Actions start and monitor deployments of {names.service}",
             role_name=names.github_role(Stack.of(self).region),
             longest=Duration.hours(LONGEST_HOURS),
         )

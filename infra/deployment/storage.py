@@ -38,7 +38,7 @@ class BootstrapTable(Construct):
     def __init__(self, scope: Construct, names: Names) -> None:
         super().__init__(scope, "Bootstrap")
         table = _table(self, bootstrap_table(names.store))
-        accept(table, "DDB3", "an older version of its one item must never come back")
+        accept(table, "DDB3", "restoring an older bootstrap record would be unsafe")
 
 
 class GuardTable(Construct):
@@ -51,7 +51,11 @@ class GuardTable(Construct):
         table = _table(self, guard_table(configuration.names.store))
         table.add_metadata(STORED, as_stored(configuration))
         table.add_metadata(PLACE, scope.node.path)
-        accept(table, "DDB3", "an older state would be wrong, and the log has its audit trail")
+        accept(
+            table,
+            "DDB3",
+            "restored state would be stale, and the evidence log keeps the audit trail",
+        )
 
 
 def _table(scope: Construct, name: str) -> dynamodb.CfnTable:
@@ -94,6 +98,8 @@ class SnapshotBucket(Construct):
             removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE,
         )
         accept(
-            bucket, "S1", "one function writes here, another one reads; CloudTrail can log who does"
+            bucket,
+            "S1",
+            "only one function writes to the bucket and one reads it; CloudTrail can log access",
         )
         self.name = bucket.bucket_name

@@ -139,7 +139,7 @@ class DeploymentGroup(Construct):
             "Role",
             service="codedeploy",
             source=_group_arn(arns),
-            description="CodeDeploy: task sets, listeners, alarms and hooks of one service",
+            description="Lets CodeDeploy use the service's task sets, listeners, alarms and hooks",
             statements=statements,
         )
 

@@ -136,7 +136,7 @@ class EcsRoles(Construct):
             "Infrastructure",
             service="ecs",
             says_for_whom=False,
-            description="ECS: moves the traffic of one service",
+            description="Lets ECS shift the service's traffic",
             # As in AmazonECSInfrastructureRolePolicyForLoadBalancers, but only on what is ours.
             statements=[
                 *(allow(f"elasticloadbalancing:{verb}", "*") for verb in _MOVES_TRAFFIC),
@@ -156,7 +156,7 @@ class EcsRoles(Construct):
             "Hooks",
             service="ecs",
             says_for_whom=False,
-            description="ECS: invokes the hooks of one service",
+            description="Lets ECS invoke the service's lifecycle hooks",
             statements=[allow("lambda:InvokeFunction", *(arns.function(hook) for hook in HOOKS))],
         )
         self.arns = (self.infrastructure.role_arn, self.hooks.role_arn)

@@ -99,9 +99,9 @@ def _uv(root: Path) -> str:
     found = next((str(place) for place in places if place.exists()), None) or shutil.which("uv")
     if found is None:
         raise CannotBuild(
-            "the functions of this service need libraries, and there is no uv to install them; "
-            "run `make synth`, which fetches uv, or name a folder that contains them with "
-            "--libraries"
+            "cannot install the Lambda functions' libraries because uv was not found. Run `make "
+            "synth`, which downloads uv, or use --libraries to pass a folder that contains the "
+            "libraries"
         )
     return found
 
@@ -119,10 +119,10 @@ def _run(*command: str, folder: Path) -> None:
         )
     except subprocess.TimeoutExpired:
         raise CannotBuild(
-            f"`{' '.join(command[:3])}` did not end within {SECONDS} s; is the package registry "
-            "reachable? With --libraries you can name a folder that was filled elsewhere"
+            f"`{' '.join(command[:3])}` timed out after {SECONDS} s. Check that the package "
+            "registry is reachable, or use --libraries to pass a folder of preinstalled libraries"
         ) from None
     if done.returncode:
         raise CannotBuild(
-            f"`{' '.join(command[:3])}` ended with status {done.returncode}: {done.stderr.strip()}"
+            f"`{' '.join(command[:3])}` exited with status {done.returncode}: {done.stderr.strip()}"
         )

@@ -21,18 +21,18 @@ WITHOUT_RESOURCE_REASON = (
     "statement has a condition instead (infra/permissions/grants.py cites each)"
 )
 _WILDCARDS = {
-    ":log-group:": "log streams of one log group get their names when they are created",
-    ":task-set/": "ECS makes the ids of a service's task sets",
-    ":task/": "ECS makes the ids of a cluster's tasks",
-    ":container-instance/": "ECS makes the ids of a cluster's instances",
+    ":log-group:": "log stream names are generated at run time",
+    ":task-set/": "ECS generates task set IDs",
+    ":task/": "ECS generates task IDs",
+    ":container-instance/": "ECS generates container instance IDs",
     ":task-definition/": "every deployment registers a new revision of each service's family",
-    ":execution:": "executions of one state machine get their names when they start",
-    ":deploymentconfig:*": "a request may name any CodeDeploy configuration",
-    ":scalable-target/*": "Application Auto Scaling makes the ids; a condition says which kind",
-    ":s3:::": "snapshots get their names when they are saved",
-    ":listener-rule/": "a listener that is adopted has rules of its own, whose ids AWS makes",
-    ":service-deployment/": "ECS makes the ids of a service's deployments",
-    ":repository/": "[images] allow names all repositories below a path",
+    ":execution:": "execution names are generated at run time",
+    ":deploymentconfig:*": "a deployment can use any CodeDeploy configuration",
+    ":scalable-target/*": "scalable target IDs are generated; a condition limits the type",
+    ":s3:::": "snapshot names are generated at run time",
+    ":listener-rule/": "AWS generates the IDs of an adopted listener's rules",
+    ":service-deployment/": "ECS generates service deployment IDs",
+    ":repository/": "images.allow permits every repository under a prefix",
 }
 
 

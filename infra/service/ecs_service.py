@@ -158,7 +158,7 @@ class EcsService(Construct):
         accept(
             definition,
             "ECS2",
-            "plain variables are no secrets: the configuration refuses a variable that looks like "
+            "the environment variables hold no secrets: quorumshift rejects any that look like "
             "one, and a deployment changes only the image",
         )
         ports = dict.fromkeys((service.port, service.health[0], raft.port, raft.peer_port))
@@ -267,8 +267,8 @@ class EcsService(Construct):
         accept(
             secret,
             "SMG4",
-            "only the service knows what a new value breaks (a new key for tokens logs everybody "
-            "out); change it by hand, then deploy",
+            "automatic rotation could break the service (a new token key signs out every user), "
+            "so rotate the secret manually and then deploy",
         )
         return secret
 

@@ -349,7 +349,7 @@ class ListenerGuard(Construct):
             "Function",
             function_name=name,
             # The function is idle for months. The digest forces an update, which reactivates it.
-            description=f"Refuses a stack update that would reset the weights ({digest})",
+            description=f"Blocks stack updates that would reset the listener weights ({digest})",
             runtime=lambda_.Runtime.PYTHON_3_12,
             code=lambda_.Code.from_inline(_CODE.read_text(encoding="utf-8")),
             handler="index.handler",
@@ -377,7 +377,7 @@ class ListenerGuard(Construct):
                 ],
             ),
         )
-        accept(function, "L1", "the runtime of all other functions, supported until October 2028")
+        accept(function, "L1", "same runtime as the other functions, supported until October 2028")
         return function
 
 

@@ -35,50 +35,58 @@ def refuse_unsupported(seen: RunningService) -> None:
     """Raise ``InvalidRequest`` with all reasons why no file can describe this service."""
     if seen.chosen and not seen.rolls:
         raise InvalidRequest(
-            f"--server {seen.chosen} needs rolling deployments, and {seen.service} shifts traffic. "
-            "Nothing was written"
+            f"--server {seen.chosen} requires rolling deployments, but {seen.service} uses "
+            "blue/green deployments. Nothing was written"
         )
     if seen.preset and seen.nodes > MOST_NODES:
         raise InvalidRequest(
-            f"{and_list([one.service for one in seen.services])}: {seen.nodes} nodes are more than "
-            f"the {MOST_NODES} that one guard takes. Nothing was written"
+            f"{and_list([one.service for one in seen.services])}: found {seen.nodes} nodes, but a "
+            f"guard supports at most {MOST_NODES}. Nothing was written"
         )
     for one in seen.services:
         if reasons := [*_unsupported(one)]:
             raise InvalidRequest(
                 f"{one.service} cannot be adopted: {'; '.join(reasons)}. Nothing was written. "
-                "Describe a new service with `quorumshift init --name NAME`, and move to it "
+                "Configure a new service with `quorumshift init --name NAME` and migrate to it "
                 "(docs/blue-green/adopting.md)"
             )
         if seen.siblings and not (
             one.rolls and (one.desired == 1 or (seen.preset and one.desired))
         ):
-            why = f"it wants {one.desired} tasks" if one.rolls else "it has no rolling deployments"
+            why = (
+                f"its desired count is {one.desired}"
+                if one.rolls
+                else ("it does not use rolling deployments")
+            )
             raise InvalidRequest(
-                f"{one.service} cannot be adopted as one of several services: {why}. Nothing was "
-                "written. Name one rolling service with one task for each node, or a single service"
+                f"{one.service} cannot be adopted together with other services because {why}. "
+                "Nothing was written. Pass either a single service, or one service per node, each "
+                "with one task and rolling deployments"
             )
 
 
 def _unsupported(seen: RunningService) -> Iterator[str]:
     if seen.express:
-        yield "ECS Express Mode owns its load balancer and its deployments"
+        yield "ECS Express Mode manages its load balancer and deployments"
     elif not (seen.targets or seen.rolls):
-        yield "it has no load balancer, but a blue/green deployment needs one to move the traffic"
+        yield "it has no load balancer, which blue/green deployments need to shift traffic"
     if seen.balancer_kind not in ("", "application"):
         yield (
-            f"it is behind a {seen.balancer_kind.title()} Load Balancer, and blue/green "
-            "deployments need an Application Load Balancer"
+            f"it uses a {seen.balancer_kind.title()} Load Balancer, but blue/green deployments "
+            "require an Application Load Balancer"
         )
     if seen.daemon:
-        yield "it is a daemon service, whose tasks come and go with the instances"
+        yield (
+            "it uses the DAEMON scheduling strategy, so its tasks start and stop with the "
+            "container instances"
+        )
     if seen.network_mode not in ("", "awsvpc", *("host", "bridge") * seen.rolls):
         yield (
-            f"its network mode is {seen.network_mode}, and only awsvpc gives each node an address "
-            "of its own"
+            f"it uses the {seen.network_mode} network mode, but each node needs its own IP address "
+            "(awsvpc mode)"
         )
     if seen.ipv6:
-        yield "its target groups take IPv6 addresses, and nodes are known by their IPv4 addresses"
+        yield "its target groups use IPv6, but quorumshift identifies nodes by IPv4 address"
 
 
 def to_do(seen: RunningService) -> tuple[str, ...]:
@@ -94,33 +102,42 @@ def to_do(seen: RunningService) -> tuple[str, ...]:
 def _service(seen: RunningService) -> Iterator[str]:
     if seen.obstacle:
         yield (
-            f"{seen.service} cannot be adopted: {seen.obstacle}. This file describes a second "
-            "service beside it (docs/blue-green/adopting.md): give that another name in "
-            "names.service, and a free load_balancer.listener_port"
+            f"{seen.service} cannot be adopted because {seen.obstacle}. This configuration creates "
+            "a second service alongside it (docs/blue-green/adopting.md). Set names.service to a "
+            "new name, and load_balancer.listener_port to an unused port"
         )
     elif seen.is_guarded or seen.our_stack:
-        whose = f"; if {seen.our_stack} is another service's, change service.name"
+        whose = f". If {seen.our_stack} belongs to a different service, change service.name"
         yield (
-            "adopt.service: quorumshift seems to deploy this service already; if so, keep the file "
-            "that its stacks came from, and deploy no stack from this one"
+            "adopt.service: this service appears to be managed by quorumshift already. If so, keep "
+            "using the original configuration file, and do not deploy stacks from this one"
             + (whose if seen.our_stack else "")
         )
     if any(one.deploying for one in seen.services):
-        yield "a deployment is running; draft this file again when it has ended"
+        yield "a deployment is in progress. Generate this file again after the deployment finishes"
     if seen.namesake:
-        yield f"service.name: it is {seen.name}, because {seen.namesake} exists and is not ours"
+        yield (
+            f"service.name: using {seen.name} because {seen.namesake} already exists and was not "
+            "created by quorumshift"
+        )
     elif seen.neighbour:
-        yield f"service.name: it is {seen.name}, because {seen.neighbour} has a guard {seen.stem}"
+        yield (
+            f"service.name: using {seen.name} because {seen.neighbour} already has a guard named "
+            f"{seen.stem}"
+        )
     elif seen.name != seen.stem:
-        yield f"service.name: {seen.stem} is too long or has other characters, so it was changed"
+        yield (
+            f"service.name: review the generated name. {seen.stem} is too long or contains "
+            "unsupported characters"
+        )
     if seen.nodes < 2 if seen.preset else seen.nodes not in COUNTS:
         counts = f"2 to {MOST_NODES}" if seen.preset else "3, 5, 7 or 9"
         others = (
-            "; if each node has a service, name them all"
+            ". If each node has its own ECS service, pass them all to --from-service"
             if seen.rolls and seen.desired == 1
             else ""
         )
-        yield f"service.desired_count: it is {seen.nodes} now, but must be {counts}{others}"
+        yield f"service.desired_count: must be {counts}, but is currently {seen.nodes}{others}"
 
 
 def _percentages(seen: RunningService) -> Iterator[str]:
@@ -137,105 +154,135 @@ def _percentages(seen: RunningService) -> Iterator[str]:
 def _siblings(seen: RunningService) -> Iterator[str]:
     if seen.noticed:
         included = seen.noticed[0] in (one.service for one in seen.services)
-        then = "remove any that is no node" if included else "add any that is a node"
+        then = "Remove any that are not" if included else "Add any that are"
         yield (
-            "cluster.services: one task with the same image also runs in "
-            f"{and_list(seen.noticed)}; {then} of this Raft cluster"
+            "cluster.services: found other single-task services with the same image "
+            f"({and_list(seen.noticed)}). {then} part of this Raft cluster"
         )
 
 
 def _routes(seen: RunningService) -> Iterator[str]:
     if seen.secured:
-        yield "load_balancer.host: give the name that users connect to, as in the certificate"
+        yield (
+            "load_balancer.host: set this to the hostname that clients connect to. It must match "
+            "the certificate"
+        )
     if not seen.is_ours_to_deploy:
         return
     if seen.without_group and len(seen.groups) < 2:
         yield (
-            "adopt.blue_target_group and adopt.green_target_group: no deployment group names a "
-            "second target group; create one like the first, and name both, and the listeners"
+            "adopt.blue_target_group and adopt.green_target_group: no deployment group with a "
+            "second target group was found. Create a copy of the existing target group, then add "
+            "both target groups and the listeners to [adopt]"
         )
     if seen.test is None and seen.production is not None:
-        then = "add it to the deployment group as its test listener"
+        then = "Also add it to the deployment group as the test listener"
         yield (
-            "adopt.test_listener: create a listener that forwards to the target group that serves, "
-            f"and name it; {then if seen.has_group else 'leave the service as it is'}"
+            "adopt.test_listener: create a listener that forwards to the active target group, and "
+            "set this key to its ARN. "
+            f"{then if seen.has_group else 'Do not change the ECS service'}"
         )
     if seen.test is not None and seen.test.authenticates:
         yield (
-            "adopt.test_listener: it authenticates its clients, and the hooks cannot log in; "
-            "remove that, and let only the functions reach it"
+            "adopt.test_listener: the listener requires authentication, which the lifecycle hooks "
+            "do not support. Remove the authentication, and allow access only from the Lambda "
+            "functions"
         )
     if seen.test is not None and seen.test.conditions:
         yield (
-            f"adopt.test_listener: its rule has conditions ({', '.join(seen.test.conditions)}); "
-            "make sure that it matches the hooks' plain requests to the trial path, whose host is "
+            "adopt.test_listener: the listener rule has conditions "
+            f"({', '.join(seen.test.conditions)}). Check that they match the lifecycle hooks' test "
+            "requests, which go to the trial path on "
             + ("load_balancer.host" if seen.secured else seen.balancer_dns)
         )
     if seen.secured and seen.production and not seen.production.secured:
-        yield "adopt.test_listener: it speaks HTTPS, and the users' listener HTTP; make them alike"
+        yield (
+            "adopt.test_listener: the test listener uses HTTPS, but the production listener uses "
+            "HTTP. Use the same protocol for both"
+        )
     for listener in (seen.production, seen.test):
         if listener is not None and listener.by_rule:
-            yield f"the listener on port {listener.port} forwards by a rule: {SHARED_LISTENER}"
+            yield (
+                f"the listener on port {listener.port} routes to the service through a listener "
+                f"rule: {SHARED_LISTENER}"
+            )
     for route in seen.left_behind:
-        yield f"{route} forwards to the service's target groups too: {LEFT_BEHIND}"
+        yield f"{route} also forwards to the service's target groups: {LEFT_BEHIND}"
 
 
 def _safeguards(seen: RunningService) -> Iterator[str]:
     has = seen.safeguards
     if not seen.rolls and (beyond := seen.own_alarms[OWN_ALARMS:]):
         yield (
-            f"alarms.own: there is room for {OWN_ALARMS} alarms, and not for {', '.join(beyond)}; "
-            f"here and in the {'deployment group' if seen.has_group else 'service'}, "
+            f"alarms.own: left out {', '.join(beyond)} because the limit is {OWN_ALARMS} alarms. "
+            f"In both this file and the {'deployment group' if seen.has_group else 'service'}, "
             f"{TOO_MANY_ALARMS}"
         )
     if has.alarms_off:
-        yield f"alarms.own: add {', '.join(has.alarms_off)} if wanted; they are switched off today"
+        yield (
+            f"alarms.own: left out {', '.join(has.alarms_off)} because alarm monitoring is "
+            "currently disabled. Add any alarms that should trigger a rollback"
+        )
     if has.rounded:
-        yield f"deployment.config: it takes whole percentages, so {has.rounded:g} % was rounded"
+        yield (
+            f"deployment.config: {has.rounded:g}% was rounded because only whole percentages are "
+            "supported"
+        )
     for event, function in has.appspec_hooks:
         kind = 'a check with when = "pre-deploy"' if event == "BeforeInstall" else "a check"
         yield (
-            f"[[checks]]: quorumshift writes the AppSpec, so the hook {function} at {event} no "
-            f"longer runs; make it {kind} (docs/reference/checks.md)"
+            f"[[checks]]: your {event} hook {function} will no longer run, because quorumshift "
+            f"generates the AppSpec. Convert the hook to {kind} (docs/reference/checks.md)"
         )
     if has.manual_minutes:
         yield (
             "deployment.approve: the deployment group waits for `aws deploy continue-deployment` "
-            "before traffic moves; to use `quorumshift approve` instead, let it reroute at once, "
-            'and set approve = ["before-traffic"]'
+            "before it shifts traffic. To use `quorumshift approve` instead, configure the group "
+            'to reroute traffic immediately, and set approve = ["before-traffic"]'
         )
     if has.keeps_blue:
-        yield "the deployment group keeps the old tasks (KEEP_ALIVE); let it terminate them"
+        yield (
+            "the deployment group keeps the old tasks running after a deployment (KEEP_ALIVE). "
+            "Configure it to terminate them"
+        )
     if has.pauses:
         yield (
-            f"deployment.deadline_minutes: the service pauses at {', '.join(has.pauses)}; add the "
-            "time until somebody lets it continue"
+            "deployment.deadline_minutes: this service's deployments pause at "
+            f"{', '.join(has.pauses)}. Increase the deadline to allow time for someone to continue "
+            "them"
         )
 
 
 def _health(seen: RunningService) -> Iterator[str]:
-    where = "service.health_path and service.health_port: say where a task answers HTTP with 200"
+    where = (
+        "service.health_path and service.health_port: set these to an HTTP endpoint on the task "
+        "that returns 200"
+    )
     codes = seen.health_codes or "200"
     if seen.grpc:
         yield where
     elif seen.health_secured:
-        yield f"{where}; the target group checks by HTTPS, and the hooks cannot"
+        yield (
+            f"{where}. The target group's health check uses HTTPS, but the lifecycle hooks can "
+            "only check tasks over HTTP"
+        )
     elif not passes_success(codes):
-        yield f"{where}; the target group expects {codes}"
+        yield f"{where}. The target group's health check expects {codes} instead"
     elif not passes_success_only(codes):
         yield (
-            f"service.health_path: make sure that it answers 200 to 299, as the hooks require; the "
-            f"target group takes {codes}"
+            "service.health_path: check that this path returns a 2xx status. The target group "
+            f"accepts {codes}, but the lifecycle hooks accept only 2xx"
         )
     if seen.health_elsewhere:
         yield (
-            "service.trial_path or service.websocket_path: say what the container's port answers, "
-            "because the health check is on another port"
+            "service.trial_path or service.websocket_path: set one of these to a path on the "
+            "container's traffic port, because the health check uses a different port"
         )
     if seen.protocol == "HTTP2":
         yield (
-            "load_balancer.grpc: the target groups speak HTTP2, and the hooks HTTP/1.1 or gRPC; "
-            "set this key if the tasks speak gRPC, or else use other target groups"
+            "load_balancer.grpc: the target groups use HTTP/2, but the lifecycle hooks support "
+            "only HTTP/1.1 and gRPC. Set this key if the tasks serve gRPC. Otherwise, use "
+            "different target groups"
         )
 
 
@@ -258,23 +305,31 @@ def _preset_mismatches(seen: RunningService) -> Iterator[str]:
 def _containers(seen: RunningService) -> Iterator[str]:
     if not seen.server_kind:
         yield (
-            "raft.dialect and raft.port: no image or port is a known server's, so the file is for "
-            f"a Raft of your own; say how to query the nodes ({OWN_RAFT_PAGE}), or name the server"
+            "raft.dialect and raft.port: the images and ports match no known server, so this file "
+            "assumes your own Raft implementation. Configure how to query the nodes "
+            f"({OWN_RAFT_PAGE}), or set the correct server type"
         )
     elif seen.has_unsupported_mode:
         yield f"raft.guessed: {CLUSTER_MODE.problem}; {CLUSTER_MODE.fix}"
     elif seen.is_guessed and seen.preset == presets.OTHER:
         yield (
-            "raft.guessed: no server was recognised, so this one is declared; make sure that ready "
-            "says no until a node has caught up (docs/servers/any-server.md). For a Raft of your "
-            "own, read " + OWN_RAFT_PAGE
+            "raft.guessed: the server was not recognised, so this file uses a generic readiness "
+            "check. Make sure that the `ready` check fails until a node has caught up "
+            "(docs/servers/any-server.md). If this is your own Raft implementation, see "
+            + OWN_RAFT_PAGE
         )
     elif seen.is_guessed:
-        yield f"raft.guessed: only a port speaks for {seen.recognised.server}; check [raft]"
+        yield (
+            f"raft.guessed: {seen.recognised.server} was detected only by its port number. Review "
+            "the settings in [raft]"
+        )
     yield from presets.caveats(seen.preset)
     yield from _preset_mismatches(seen)
     if seen.preset == presets.OTHER and seen.checks_only_life:
-        yield f"raft.declared: your health check was not taken for ready, because it {ONLY_ALIVE}"
+        yield (
+            "raft.declared: your existing health check was not used as the `ready` check, because "
+            f"it {ONLY_ALIVE}"
+        )
     app = seen.app
     if app is None:
         return
@@ -284,16 +339,19 @@ def _containers(seen: RunningService) -> Iterator[str]:
     rivals = [one for one in seen.containers if one is not app and (one.port or not one.is_sidecar)]
     if rivals:
         yield (
-            f"service.container: `deploy --image` replaces the image of {app.name}, and not of "
-            f"{', '.join(one.name for one in rivals)}; correct that if it is the wrong one"
+            f"service.container: check that {app.name} is the server's container. `deploy --image` "
+            f"updates only that container, not {', '.join(one.name for one in rivals)}"
         )
     if seen.repository and not (seen.has_own_repository or seen.rolls):
         yield (
-            f"images.allow: {seen.repository} is not in ECR of this account and region, so its "
-            "tags cannot be looked up; deploy its images as NAME@sha256:…"
+            f"images.allow: {seen.repository} is not an ECR repository in this account and region, "
+            "so quorumshift cannot resolve its tags. Deploy its images by digest (NAME@sha256:…)"
         )
     if seen.is_ours_to_deploy and seen.family and not (seen.execution_role or seen.rolls):
-        yield "adopt.execution_role: the tasks have none; deploy a revision with one, and name it"
+        yield (
+            "adopt.execution_role: the task definition has no execution role. Deploy a revision "
+            "that has one, and set this key to the role's ARN"
+        )
 
 
 def _variables(seen: RunningService) -> Iterator[str]:
@@ -301,29 +359,35 @@ def _variables(seen: RunningService) -> Iterator[str]:
     if app is None:
         return
     adopted = seen.is_ours_to_deploy
-    then = "; move it to Secrets Manager" if adopted else ", so it was not copied"
+    then = ". Move it to Secrets Manager" if adopted else ", so it was not copied"
     for container in seen.containers if adopted else (app,):
         for name, value in container.environment.items():
             if looks_secret(name, value):
                 yield (
-                    f"{name}: looks like a secret in a plain variable{then}; if it is none, name "
-                    "it in service.not_secret"
+                    f"{name}: this plain-text environment variable looks like a secret{then}. If "
+                    "it is not a secret, add it to service.not_secret"
                 )
     for name, given in () if adopted else app.secrets.items():
         if SECRETS_MANAGER not in given:
             yield (
-                f"{name}: comes from Parameter Store, so it was not copied; put it into Secrets "
-                "Manager, and name it in [adopt.secrets]"
+                f"{name}: this secret was not copied because it is in Parameter Store. Store it in "
+                "Secrets Manager, and add it to [adopt.secrets]"
             )
 
 
 def _network(seen: RunningService) -> Iterator[str]:
     if len(seen.security_groups) > 1:
-        yield "adopt.tasks_security_group: the tasks have several; this is the first one"
+        yield (
+            "adopt.tasks_security_group: the tasks have several security groups, and the first was "
+            "selected. Check that it is the right one"
+        )
     if len(seen.balancer_groups) > 1:
-        yield "adopt.load_balancer_security_group: it has several; this is the first one"
+        yield (
+            "adopt.load_balancer_security_group: the load balancer has several security groups, "
+            "and the first was selected. Check that it is the right one"
+        )
     if seen.public_ip and not seen.asks_only_ecs:
         yield (
-            "adopt.private_subnets: the tasks have public addresses, and functions get none; name "
-            "subnets with a way out through NAT"
+            "adopt.private_subnets: the tasks use public IP addresses, which Lambda functions "
+            "cannot have. List subnets that have a route to a NAT gateway"
         )

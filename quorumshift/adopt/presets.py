@@ -85,8 +85,11 @@ def caveats(server: str) -> tuple[str, ...]:
     """Return what the operator must know of a preset."""
     if server not in names() or UNTESTED not in (preset := _read(server)[2]):
         return ()
-    how = "with `quorumshift raft check`, and in staging" if "\nready =" in preset else "in staging"
-    return (f"raft.declared: the preset has never run against {server}; try it {how}",)
+    how = "with `quorumshift raft check` and in staging" if "\nready =" in preset else "in staging"
+    return (
+        f"raft.declared: this preset has not been tested against a real {server} server. Try it "
+        f"{how} first",
+    )
 
 
 def _read(server: str) -> tuple[str, str, str]:

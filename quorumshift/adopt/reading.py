@@ -47,13 +47,17 @@ def read_running_service(ask: Ask, cluster: str, services: Sequence[str]) -> Run
     reader = ServiceReader(ask, cluster)
     seen, *siblings = map(reader.read, services)
     if seen.rolls and seen.desired == 1:
-        alike = reader.attempt("the other services of its cluster", lambda: reader.alike(seen), [])
+        alike = reader.attempt(
+            "the other services in the ECS cluster", lambda: reader.alike(seen), []
+        )
         noticed = tuple(name for name in alike if name not in services)
         if not siblings:
             seen, *siblings = map(reader.read, sorted((seen.service, *noticed)))
         seen = replace(seen, noticed=noticed)
     seen = replace(seen, siblings=tuple(siblings))
-    seen = reader.attempt("the names of the stacks", lambda: reader.with_namesakes(seen), seen)
+    seen = reader.attempt(
+        "the existing CloudFormation stacks", lambda: reader.with_namesakes(seen), seen
+    )
     return replace(seen, unseen=tuple(dict.fromkeys(reader.unseen)))
 
 
@@ -102,7 +106,7 @@ class ServiceReader:
             seen = self._with_instances(seen)
         return replace(
             seen,
-            vpc=self.attempt("adopt.vpc: the VPC of its tasks", vpc, "")
+            vpc=self.attempt("adopt.vpc: the tasks' VPC", vpc, "")
             if seen.subnets or target
             else "",
             safeguards=Safeguards(alarms=has.alarms, alarms_off=has.alarms_off),
@@ -131,21 +135,25 @@ class ServiceReader:
             if code(error) != "ClusterNotFoundException":
                 raise
             raise InvalidRequest(
-                f"there is no cluster {self._cluster}; check the name, the account and the region"
+                f"ECS cluster {self._cluster} was not found. Check the name, account and region"
             ) from error
         if not found["services"] or found["services"][0].get("status", "ACTIVE") != "ACTIVE":
             raise InvalidRequest(
-                f"there is no service {name} in the cluster {self._cluster}; check the name, "
-                "the account and the region"
+                f"service {name} was not found in ECS cluster {self._cluster}. Check the name, "
+                "account and region"
             )
         return dict(found["services"][0])
 
     def _with_instances(self, seen: RunningService) -> RunningService:
         """Its tasks have the network of their instances."""
         instances = EcsInstances(self.ask("ecs"), self.ask("ec2"), self._cluster)
-        found = self.attempt("its instances", lambda: instances.of_service(seen.service), [])
+        found = self.attempt(
+            "the container instances", lambda: instances.of_service(seen.service), []
+        )
         if not found:
-            self.unseen.append("[adopt]: name the VPC, subnets and security group of its instances")
+            self.unseen.append(
+                "[adopt]: fill in the container instances' VPC, subnets and security group"
+            )
         return replace(
             seen,
             subnets=tuple(dict.fromkeys(one.subnet for one in found)),
@@ -157,7 +165,7 @@ class ServiceReader:
             asked = self.ask("ecs").describe_task_definition(taskDefinition=live["taskDefinition"])
             return dict(asked["taskDefinition"])
 
-        found = self.attempt("its task definition", read, {})
+        found = self.attempt("the task definition", read, {})
         port = int(target.get("containerPort") or 0)
         containers = [
             container_of(one, port if one["name"] == target.get("containerName") else 0)
@@ -180,18 +188,20 @@ class ServiceReader:
     def _with_balancer(self, seen: RunningService, serving: str) -> RunningService:
         elbv2 = self.ask("elbv2")
         group: Json = self.attempt(
-            "its target group",
+            "the target group",
             lambda: elbv2.describe_target_groups(TargetGroupArns=[serving])["TargetGroups"][0],
             {},
         )
         arn = str(next(iter(group.get("LoadBalancerArns") or []), ""))
         if group and not arn:
-            self.unseen.append("adopt.load_balancer: no listener forwards to its target group")
+            self.unseen.append(
+                "adopt.load_balancer: no listener forwards to the service's target group"
+            )
 
         def read() -> Json:
             return dict(elbv2.describe_load_balancers(LoadBalancerArns=[arn])["LoadBalancers"][0])
 
-        balancer = self.attempt("its load balancer", read, {}) if arn else {}
+        balancer = self.attempt("the load balancer", read, {}) if arn else {}
         return replace(
             seen,
             vpc=str(group.get("VpcId") or ""),
@@ -226,7 +236,9 @@ class ServiceReader:
         ``rules``: the rules that ECS changes; CodeDeploy changes the default actions."""
         if not seen.balancer or seen.balancer_kind != "application":
             return seen
-        listeners = self.attempt("its listeners", lambda: self._listeners(seen.balancer), {})
+        listeners = self.attempt(
+            "the load balancer's listeners", lambda: self._listeners(seen.balancer), {}
+        )
         if not production:
             leading = (arn for arn, one in listeners.items() if seen.groups[0] in _named(one))
             production = max(leading, key=lambda arn: listeners[arn]["Protocol"], default="")
@@ -234,7 +246,9 @@ class ServiceReader:
             groups = tuple(dict.fromkeys((*seen.groups, *_named(listeners[production]))))
             seen = replace(seen, groups=groups if len(groups) == 2 else seen.groups)
         routes = {
-            arn: self.attempt(f"the rules of port {one['Port']}", lambda a=arn: self._rules(a), [])
+            arn: self.attempt(
+                f"the listener rules for port {one['Port']}", lambda a=arn: self._rules(a), []
+            )
             for arn, one in listeners.items()
         }
 
@@ -292,7 +306,7 @@ class ServiceReader:
         if seen.without_group and not seen.our_stack:
             listing = self.ask("codedeploy").list_applications
             if name in every(listing, "applications"):
-                return replace(seen, namesake=f"CodeDeploy's application {name}")
+                return replace(seen, namesake=f"the CodeDeploy application {name}")
         return seen
 
     def _guard(self, name: str) -> InstalledGuard | None:
@@ -304,7 +318,7 @@ class ServiceReader:
         try:
             return do()
         except (ClientError, BotoCoreError, InvalidRequest, KeyError, IndexError) as error:
-            why = "AWS names none"
+            why = "AWS returned no result"
             if isinstance(error, ClientError):
                 why = f"{error.operation_name}: {code(error)}"
             elif isinstance(error, BotoCoreError):

@@ -244,15 +244,18 @@ class RunningService:
         if self.rolls:
             return ""
         if foreign := self.foreign_capacity:
-            return f"its tasks run on {', '.join(sorted(foreign))}, not on Fargate"
+            return f"its tasks run on {', '.join(sorted(foreign))} instead of Fargate"
         if self.targets > 1:
-            return f"its tasks are in {self.targets} target groups, and a deployment moves one"
+            return (
+                f"it uses {self.targets} target groups, and a deployment can shift traffic for "
+                "only one"
+            )
         if self.controller not in ("ECS", OF_CODEDEPLOY):
-            return f"it has the controller {self.controller}"
+            return f"it uses the {self.controller} deployment controller"
         if self.controller == "ECS" and len(self.groups) < 2:
-            return "it names no second target group"
+            return "it has no alternate target group"
         if self.test is not None and self.production and self.test.arn == self.production.arn:
-            return "its test rule is on the users' listener"
+            return "its test listener rule is on the production listener"
         return ""
 
     @property

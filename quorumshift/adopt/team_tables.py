@@ -10,15 +10,15 @@ from quorumshift.config.service import Environment
 _TAGS = ("environment", "env", "stage")
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9]([\w .-]*[A-Za-z0-9])?", re.ASCII)
 _TABLES = """
-# Everything that is installed gets this name as a tag. It is protected from
-# deletion, unless the name is one like staging, dev or test.
+# All installed resources are tagged with this name. Deletion protection is on,
+# unless you use a non-production name such as staging, dev or test.
 [environment]
 name = "{name}" # {remark}
 
-# Without one of these, nobody hears of a rollback or a lost quorum.
+# Set at least one of these to be notified of a rollback or a lost quorum.
 [notifications]
 # email = "on-call@example.com"
-# slack_secret = "slack-webhook" # a secret with the URL of an incoming webhook
+# slack_secret = "slack-webhook" # a secret that holds a Slack webhook URL
 """
 
 
@@ -34,9 +34,9 @@ def _environment(tags: Mapping[str, str], cluster: str) -> tuple[str, str]:
     for wanted in _TAGS:
         for key, value in tags.items():
             if key.lower() == wanted and _PLAIN_NAME.fullmatch(value):
-                return value, f"from the service's tag {key}"
+                return value, f"from the ECS service's {key} tag"
     if not Environment(cluster).is_kept:
         words = re.findall(r"[a-z]+", cluster.lower())
         name = next(word for word in words if not Environment(word).is_kept)
-        return name, f"guessed from the ECS cluster {cluster}"
-    return Environment().name, "change it unless this is production"
+        return name, f"guessed from the ECS cluster name {cluster}"
+    return Environment().name, "change this if the cluster isn't in production"

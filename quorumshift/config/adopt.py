@@ -57,7 +57,7 @@ def _optional(pattern: str, allowed: str) -> Any:
 
 
 def _id(kind: str) -> dict[str, str]:
-    return {"pattern": f"{kind}-[0-9a-f]{{8,17}}", "allowed": f"{kind}-… as AWS writes it"}
+    return {"pattern": f"{kind}-[0-9a-f]{{8,17}}", "allowed": f"an ID such as {kind}-0123abcd"}
 
 
 def _arn(service: str, resource: str, allowed: str) -> Any:
@@ -70,7 +70,7 @@ def _elastic(resource: str, allowed: str) -> Any:
 
 def _listener() -> Any:
     resource = "listener/app/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}/[0-9a-f]{16}"
-    return _elastic(resource, "one of its listeners")
+    return _elastic(resource, "a listener on the adopted load balancer")
 
 
 def _target_group() -> Any:
@@ -78,7 +78,7 @@ def _target_group() -> Any:
 
 
 def _role() -> Any:
-    return _optional(_ROLE, "the ARN of a role")
+    return _optional(_ROLE, "an IAM role ARN")
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +113,9 @@ class Adopt:
     functions_security_group: str = _optional(**_id("sg"))
     """The security group for the Lambda functions that connect to the nodes."""
     host_ports: str = keyword(
-        "", pattern=r"|\d{1,5}(-\d{1,5})?", allowed="a port or a range, as 32768-65535, or empty"
+        "",
+        pattern=r"|\d{1,5}(-\d{1,5})?",
+        allowed="a port or a range such as 32768-65535, or empty",
     )
     """In ``bridge`` network mode, the host ports that are mapped to ``raft.port``. Omit this key if
     the host port is the same as ``raft.port``."""
@@ -124,7 +126,7 @@ class Adopt:
     )
     """An existing load balancer in ``vpc``. The stacks add a production listener and a test
     listener to it, unless you adopt those too."""
-    load_balancer_dns_name: str = _optional(r"[A-Za-z0-9.-]{4,253}", "its DNS name")
+    load_balancer_dns_name: str = _optional(r"[A-Za-z0-9.-]{4,253}", "a DNS name")
     """The load balancer's DNS name, which the Lambda functions use to reach the test listener."""
     load_balancer_security_group: str = _optional(**_id("sg"))
     """The load balancer's security group."""
@@ -150,16 +152,16 @@ class Adopt:
     """The existing service's task role."""
     execution_role: str = _role()
     """The existing service's task execution role."""
-    other_roles: tuple[str, ...] = keyword((), pattern=_ROLE, allowed="the ARN of a role")
+    other_roles: tuple[str, ...] = keyword((), pattern=_ROLE, allowed="an IAM role ARN")
     """The task roles and task execution roles of the other services in ``cluster.services``."""
-    hook_roles: tuple[str, ...] = key((), pattern=_ROLE, allowed="the ARN of a role")
+    hook_roles: tuple[str, ...] = key((), pattern=_ROLE, allowed="an IAM role ARN")
     """With the ``ecs`` engine, the roles that ECS assumes to invoke your service's existing
     lifecycle hooks."""
     secrets: Mapping[str, str] = key(
         {},
         names=VARIABLE,
         pattern=f"(?:{SECRET})(?:#{_JSON_KEY})?",
-        allowed="the name or the ARN of a secret, and #key for one key of its JSON",
+        allowed="a secret name or ARN, optionally followed by #key to select a JSON field",
         check=lambda secret: check_secret(secret.partition("#")[0]),
     )
     """Existing secrets to pass to the container as environment variables. For example,
@@ -222,8 +224,8 @@ def check_without_balancer(configuration: Configuration, origin: Origin) -> None
     adopt = configuration.adopt
     _check_needs(adopt, origin, _NEEDS_WITHOUT_TRAFFIC)
     if adopt.vpc_ranges and adopt.tasks_security_group:
-        why = "the owner of adopt.tasks_security_group chooses who reaches the tasks"
-        origin.refuse("adopt.vpc_ranges", f"has no effect: {why}; remove the key")
+        why = "the rules in adopt.tasks_security_group control access to the tasks"
+        origin.refuse("adopt.vpc_ranges", f"has no effect because {why}. Remove the key")
     if adopt.vpc:
         _check_subnets(configuration, origin)
 
@@ -235,8 +237,8 @@ def _check_needs(adopt: Adopt, origin: Origin, needs: Mapping[str, tuple[str, ..
             which, them = ("is", "it") if len(missing) == 1 else ("are", "them")
             origin.refuse(
                 f"adopt.{name}",
-                f"needs {' and '.join(missing)}, which {which} missing; "
-                f"add {them} to [adopt], or remove this key",
+                f"requires {' and '.join(missing)}, which {which} missing. Add {them} to [adopt], "
+                "or remove this key",
             )
 
 
@@ -244,49 +246,53 @@ def _check_internal(configuration: Configuration, origin: Origin) -> None:
     adopt = configuration.adopt
     if not configuration.load_balancer.internal:
         if adopt.vpc_ranges:
-            origin.refuse("adopt.vpc_ranges", "needs load_balancer.internal; remove the key")
+            origin.refuse(
+                "adopt.vpc_ranges", "applies only with load_balancer.internal. Remove the key"
+            )
         return
     if adopt.load_balancer:
         origin.refuse(
             "load_balancer.internal",
-            "is for a load balancer that the stack creates: the owner of an adopted one has "
-            "chosen who reaches it; remove the key",
+            "applies only to a load balancer that quorumshift creates, and does not change access "
+            "to an adopted one. Remove the key",
         )
     if not adopt.vpc_ranges:
         origin.refuse(
             "adopt.vpc_ranges",
-            "is missing: an internal load balancer admits only these; list the CIDR blocks that "
-            f"`aws ec2 describe-vpcs --vpc-ids {adopt.vpc}` shows",
+            "is missing. An internal load balancer accepts traffic only from these ranges. List "
+            f"the CIDR blocks from `aws ec2 describe-vpcs --vpc-ids {adopt.vpc}`",
         )
     for name in ("public_subnets", "outgoing_addresses"):
         if getattr(adopt, name):
             origin.refuse(
-                f"adopt.{name}", "is not used with load_balancer.internal; remove the key"
+                f"adopt.{name}", "has no effect with load_balancer.internal. Remove the key"
             )
 
 
 def _check_subnets(configuration: Configuration, origin: Origin) -> None:
     adopt = configuration.adopt
-    wanted = [("private_subnets", "the tasks and the functions run in them")]
+    wanted = [("private_subnets", "the tasks and Lambda functions")]
     public = configuration.creates_load_balancer and not configuration.load_balancer.internal
     if public:
-        wanted.append(("public_subnets", "the stack creates the load balancer in them"))
+        wanted.append(("public_subnets", "the load balancer"))
     elif adopt.public_subnets:
         origin.refuse(
-            "adopt.public_subnets", "is for a load balancer that the stack creates; remove the key"
+            "adopt.public_subnets",
+            "applies only when quorumshift creates an internet-facing load balancer. Remove "
+            "the key",
         )
     for name, reason in wanted:
         if len(getattr(adopt, name)) < (2 if configuration.counts_votes else 1):
             origin.refuse(
                 f"adopt.{name}",
-                f"must name two or more subnets in different zones: {reason}; with three zones the "
-                "voters survive the failure of one",
+                f"must list at least two subnets in different Availability Zones for {reason}. "
+                "Use three zones so that the quorum survives a zone outage",
             )
     if public and not adopt.outgoing_addresses:
         origin.refuse(
             "adopt.outgoing_addresses",
-            "is missing: list the public addresses of the VPC's NAT gateways; the functions "
-            "connect to the test listener from these, and nobody else may",
+            "is missing. List the public IP addresses of the VPC's NAT gateways, which the Lambda "
+            "functions connect from. The test listener accepts only these addresses",
         )
 
 
@@ -296,7 +302,7 @@ def _check_traffic(configuration: Configuration, origin: Origin) -> None:
         listener = getattr(adopt, name)
         balancer = listener.rpartition("/")[0].replace(":listener/", ":loadbalancer/")
         if listener and balancer != adopt.load_balancer:
-            origin.refuse(f"adopt.{name}", f"must be a listener of {adopt.load_balancer}")
+            origin.refuse(f"adopt.{name}", f"must be a listener on {adopt.load_balancer}")
     for one, other in (
         ("test_listener", "production_listener"),
         ("green_target_group", "blue_target_group"),
@@ -310,11 +316,11 @@ def _check_tasks(configuration: Configuration, origin: Origin) -> None:
     if configuration.scaling.enabled:
         origin.refuse(
             "scaling.enabled",
-            "must be false with adopt.service: the scaling belongs to the owner of the service; "
-            "deployments suspend it all the same",
+            "must be false with adopt.service. Configure auto scaling where the service is "
+            "defined. Deployments will still suspend it",
         )
     service, discovery = configuration.service, configuration.discovery
-    revision = "its live revision defines the tasks"
+    revision = "the service's current task definition is used"
     # The processor also says which image to build.
     foreign = service.architecture != X86_64 and not configuration.build.repository
     for name, given, why in (
@@ -322,9 +328,13 @@ def _check_tasks(configuration: Configuration, origin: Origin) -> None:
         ("service.health_command", service.health_command, revision),
         ("service.kms_key_variable", service.kms_key_variable, revision),
         ("service.disk_gib", service.disk_gib != INCLUDED_DISK_GIB, revision),
-        ("service.architecture", foreign, f"{revision}, and [build] builds no image"),
-        ("discovery.cloud_map", discovery.cloud_map, "its owner registers it in Cloud Map"),
-        ("discovery.list_tasks", discovery.list_tasks, "its owner grants the task role's rights"),
+        ("service.architecture", foreign, f"{revision} and [build] is not configured"),
+        (
+            "discovery.cloud_map",
+            discovery.cloud_map,
+            "you manage the service's Cloud Map registration",
+        ),
+        ("discovery.list_tasks", discovery.list_tasks, "you manage the task role's permissions"),
     ):
         if given:
-            origin.refuse(name, f"has no effect with adopt.service: {why}; remove the key")
+            origin.refuse(name, f"has no effect with adopt.service, because {why}. Remove the key")

@@ -32,7 +32,7 @@ class OwnCheck:
 
     name: str = key(
         pattern=r"[A-Za-z0-9][A-Za-z0-9 ._-]{0,39}",
-        allowed="up to 40 of A-Z, a-z, 0-9, space, ., _ and -",
+        allowed="up to 40 characters from A-Z, a-z, 0-9, space, ., _ and -",
     )
     """A unique name, which identifies the check when it fails."""
     path: str = key("", **OPTIONAL_PATH)
@@ -43,7 +43,7 @@ class OwnCheck:
     function: str = key(
         "",
         pattern=rf"|{_FUNCTION}|arn:aws[a-z-]*:lambda:[a-z0-9-]+:\d{{12}}:function:{_FUNCTION}",
-        allowed="the name or the ARN of a Lambda function, or empty",
+        allowed="a Lambda function name or ARN, or empty",
     )
     """The Lambda function to invoke. It receives a JSON event that describes the deployment, and
     returns ``{"ok": true}`` to pass."""
@@ -95,22 +95,29 @@ def check(configuration: Configuration, origin: Origin) -> None:
     for number, own in enumerate(checks, 1):
         where = f"checks[{number}]"
         if sum(map(bool, (own.path, own.function, own.holds))) != 1:
-            origin.refuse(where, "must have one of path, function and holds")
+            origin.refuse(where, "must set exactly one of `path`, `function` or `holds`")
         if own.is_pre_deploy and not own.function:
-            origin.refuse(f"{where}.when", "needs function: no new task exists yet to be checked")
+            origin.refuse(
+                f"{where}.when",
+                "requires `function`, because a pre-deploy step runs before any new task exists",
+            )
         if own.status and not own.path:
-            origin.refuse(f"{where}.status", "needs path: a function answers in JSON")
+            origin.refuse(
+                f"{where}.status", "requires `path`, because only HTTP checks return a status code"
+            )
         if 0 < own.status < 100:
             origin.refuse(f"{where}.status", f"must be 0, or 100 to 599, not {own.status}")
         if own.name in names[: number - 1]:
-            origin.refuse(f"{where}.name", f'must differ: there is another check "{own.name}"')
+            origin.refuse(
+                f"{where}.name", f'must be unique, but another check is also named "{own.name}"'
+            )
         _check_metrics(own, where, origin)
     if len(checks) > _MOST_CHECKS:
-        origin.refuse("checks", f"may occur {_MOST_CHECKS} times, not {len(checks)}")
+        origin.refuse("checks", f"can have at most {_MOST_CHECKS} entries, but has {len(checks)}")
     _check_timeouts(checks, origin)
     if (length := sum(map(length_of, checks))) > MOST_CHARACTERS:
-        problem = f"may have {MOST_CHARACTERS:,} characters in all, not {length:,}"
-        origin.refuse("checks", f"{problem}: they must fit into a function's environment")
+        problem = f"can total at most {MOST_CHARACTERS:,} characters (found {length:,})"
+        origin.refuse("checks", f"{problem}, to fit in a Lambda function's environment variables")
 
 
 def _check_timeouts(checks: tuple[OwnCheck, ...], origin: Origin) -> None:
@@ -124,8 +131,14 @@ def _check_timeouts(checks: tuple[OwnCheck, ...], origin: Origin) -> None:
             if own.when == when and not own.holds
         }
         if (total := sum(timeouts.values())) > limit:
-            problem = f"must be at most {limit} for all {kind} together, not {total}"
-            origin.refuse(f"checks[{max(timeouts)}].seconds", f"{problem}: they run one by one")
+            problem = (
+                f"brings the total timeout for all {kind} to {total} seconds, but the limit is "
+                f"{limit}"
+            )
+            origin.refuse(
+                f"checks[{max(timeouts)}].seconds",
+                f"{problem}. The timeouts add up because they run in sequence",
+            )
 
 
 def _check_metrics(own: OwnCheck, where: str, origin: Origin) -> None:
@@ -135,18 +148,23 @@ def _check_metrics(own: OwnCheck, where: str, origin: Origin) -> None:
     try:
         names = Condition(own.holds).names if own.holds else []
     except ValueError as error:
-        origin.refuse(f"{where}.holds", f"cannot be read: {error}")
+        origin.refuse(f"{where}.holds", f"is invalid: {error}")
     used = {name.partition(".")[2] for name in names}
     for name in sorted(used - own.metrics.keys()):
-        origin.refuse(f"{where}.holds", f'uses {name}; add metrics.{name} = "…"')
+        origin.refuse(
+            f"{where}.holds", f'refers to the undefined metric {name}. Add metrics.{name} = "…"'
+        )
     namespaces = set()
     for name, text in own.metrics.items():
         if name not in used:
-            origin.refuse(f"{where}.metrics.{name}", "is not used in holds")
+            origin.refuse(f"{where}.metrics.{name}", "is not used in the `holds` condition")
         try:
             namespaces.add(parse_metric(text).namespace)
         except ValueError as error:
-            origin.refuse(f"{where}.metrics.{name}", f"cannot be read: {error}")
+            origin.refuse(f"{where}.metrics.{name}", f"is invalid: {error}")
     if "FILL" in own.holds and len(namespaces) > 1:
-        why = "the others may come later, and would be filled in meanwhile"
-        origin.refuse(f"{where}.holds", f"may use FILL only with metrics of one namespace: {why}")
+        why = "Data from another namespace can arrive later, and FILL would treat it as missing"
+        origin.refuse(
+            f"{where}.holds",
+            f"can use FILL only if all its metrics are in the same namespace. {why}",
+        )

@@ -68,7 +68,7 @@ def engine_keys(name: str) -> OwnKeys:
 
 def kind_package(name: str) -> Any:
     """Import a server kind's package. Raises ``InvalidConfiguration``."""
-    return import_module(_path("server kind", name, SERVERS))
+    return import_module(_path("server type", name, SERVERS))
 
 
 def engine_package(name: str, module: str = "") -> Any:
@@ -79,7 +79,7 @@ def engine_package(name: str, module: str = "") -> Any:
 def _path(what: str, name: str, known: Mapping[str, str]) -> str:
     if name not in known:
         raise InvalidConfiguration(
-            f"{what} {name!r} is not known; allowed: {', '.join(known)}. "
-            "Correct it in quorumshift.toml and deploy the stack"
+            f"unknown {what} {name!r} (valid values: {', '.join(known)}). Fix it in "
+            "quorumshift.toml and redeploy the stack"
         )
     return known[name]

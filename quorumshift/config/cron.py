@@ -41,21 +41,21 @@ def check_cron(expression: str) -> None:
     """Raise ``ValueError`` with the rule if EventBridge Scheduler would refuse the expression."""
     if expression.startswith("rate("):
         raise ValueError(
-            "must be cron(…) with six fields: rate(…) would deploy at the moment the schedule is "
-            "created"
+            "must be a six-field cron(…) expression. rate(…) is not supported, because it would "
+            "start a deployment as soon as the schedule is created"
         )
     found = _FORM.fullmatch(expression.strip())
     fields = found[1].upper().split() if found else []
     if len(fields) != 6:
         raise ValueError(
-            "must be cron(…) with six fields: minutes, hours, day of the month, month, day of the "
-            f"week and year, such as cron(0 4 ? * MON-FRI *), not {expression!r}"
+            f"must be a six-field expression such as cron(0 4 ? * MON-FRI *), not {expression!r}. "
+            "The fields are minutes, hours, day of month, month, day of week and year"
         )
     minutes, hours, days, months, weekdays, years = fields
     if (days == "?") == (weekdays == "?"):
         raise ValueError(
-            "must say a day of the month (field 3) or a day of the week (field 5), and ? for the "
-            f"other, not {days!r} and {weekdays!r}: EventBridge Scheduler refuses both, and neither"
+            "must have ? in exactly one of day of month (field 3) and day of week (field 5), as "
+            f"EventBridge Scheduler requires. Found {days!r} and {weekdays!r}"
         )
     for text, field in ((minutes, _MINUTES), (hours, _HOURS), (months, _MONTH), (years, _YEARS)):
         _check_numbers(text, field)
@@ -76,7 +76,9 @@ def _check_of_week(text: str) -> None:
     weekday, numbered, which = text.partition("#")
     if numbered:  # 3#2: the second Tuesday
         if which not in ("1", "2", "3", "4", "5"):
-            raise ValueError(f"must name the 1st to the 5th of a month after #, not {text!r}")
+            raise ValueError(
+                f"has an invalid day of the week, {text!r}. The number after # must be 1 to 5"
+            )
         _number(weekday, text, _WEEK)
     elif text.endswith("L"):  # 6L: the last Friday
         if text != "L":
@@ -94,8 +96,8 @@ def _check_numbers(text: str, field: _Field) -> None:
             low = _number(first, text, field)
             if ranged and low > _number(last, text, field):
                 raise ValueError(
-                    f"must begin a range in {field.what} with the smaller number, not {text!r}; "
-                    "write two ranges with a comma between them"
+                    f"has a descending range, {text!r}, in {field.what}. Split it into two "
+                    "ascending ranges separated by a comma"
                 )
         if stepped:
             _check_step(step, text, field)
@@ -106,7 +108,8 @@ def _number(word: str, text: str, field: _Field) -> int:
     if not field.low <= number <= field.high:
         named = f" or {next(iter(field.names))} to {list(field.names)[-1]}" if field.names else ""
         raise ValueError(
-            f"must have {field.low} to {field.high}{named} as {field.what}, not {text!r}"
+            f"has an invalid value, {text!r}, in {field.what}. Use {field.low} to "
+            f"{field.high}{named}"
         )
     return number
 
@@ -114,5 +117,6 @@ def _number(word: str, text: str, field: _Field) -> int:
 def _check_step(word: str, text: str, field: _Field) -> None:
     if not re.fullmatch("[0-9]{1,4}", word) or not 1 <= int(word) <= field.high - field.low:
         raise ValueError(
-            f"must step by 1 to {field.high - field.low} in {field.what} after /, not {text!r}"
+            f"has an invalid step, {text!r}, in {field.what}. The number after / must be 1 to "
+            f"{field.high - field.low}"
         )

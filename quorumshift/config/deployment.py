@@ -35,7 +35,7 @@ PREDEFINED_CONFIGS = tuple(
 configurations")."""
 _HOST = r"(?=[^/]*[.:]|localhost/)[A-Za-z0-9.-]+(?::[0-9]+)?"
 _REPOSITORY = rf"{_HOST}(?:/[a-z0-9._-]+)*/(?:\*|[a-z0-9._-]+)"
-_REPOSITORIES = "registry/name, or registry/* for all below, with the registry's host written out"
+_REPOSITORIES = "registry/name or the wildcard registry/*, including the registry's hostname"
 LONGEST_DEADLINE = 7200
 """The largest ``deadline_minutes``."""
 OWN_ALARMS = 4
@@ -66,13 +66,13 @@ def _clean_cron(text: str) -> str:
 
 def _check_email(address: str) -> None:
     if re.search(r"^mailto:|[<>,;]", address):
-        raise ValueError("must be one bare address, such as ops@example.com")
+        raise ValueError("must be a single plain email address, such as ops@example.com")
 
 
 def _check_github(repository: str) -> None:
     if repository.endswith(".git") or repository.startswith("github.com/"):
         raise ValueError(
-            f'must be <owner>/<repository>, without github.com and .git, not "{repository}"'
+            f'must be <owner>/<repository> without github.com or .git, not "{repository}"'
         )
 
 
@@ -95,7 +95,7 @@ class Deployment:
     config: str = key(
         "CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
         pattern=r"[A-Za-z0-9_.:%/+=,@-]{1,100}",
-        allowed="the name of a CodeDeploy configuration, or a strategy of ECS",
+        allowed="a CodeDeploy deployment configuration name or an ECS strategy",
         clean=_clean_config,
     )
     """How traffic shifts from blue to green. With the ``ecs`` engine, you can use a strategy such
@@ -132,7 +132,7 @@ class Deployment:
     freeze: tuple[str, ...] = key(
         (),
         pattern=r"[A-Za-z0-9: -]{1,60}",
-        allowed="a span of weekdays or of dates (YYYY-MM-DD)",
+        allowed="a range of weekdays or dates (YYYY-MM-DD)",
         dates=True,
         clean=clean_freeze,
         check=parse_freeze,
@@ -225,7 +225,7 @@ class Notifications:
     email: str = key(
         "",
         pattern=r"|[^@\s]+@[^@\s]+\.[^@\s]+",
-        allowed="an e-mail address, or empty",
+        allowed="an email address, or empty",
         check=_check_email,
     )
     """An address to subscribe to the topic. The recipient must confirm the subscription."""
@@ -237,7 +237,7 @@ class Notifications:
     topic: str = keyword(
         "",
         pattern="|[A-Za-z0-9_-]{1,100}",
-        allowed="the name of a standard SNS topic, not its ARN, or empty",
+        allowed="the name (not the ARN) of a standard SNS topic, or empty",
     )
     """An existing topic in the same account and region for the guard to publish to. If you omit it,
     the guard creates a topic. The guard doesn't add subscriptions to your topic, so you can't
@@ -300,7 +300,7 @@ class Build:
     )
     """The GitHub repository to build. If you omit it, the stacks don't create a CodeBuild
     project."""
-    branch: str = key("release", pattern=r"[A-Za-z0-9_./-]{1,100}", allowed="the name of a branch")
+    branch: str = key("release", pattern=r"[A-Za-z0-9_./-]{1,100}", allowed="a branch name")
     """The branch that's built when you start a build manually in CodeBuild."""
     dockerfile: str = key("Dockerfile", pattern=r"[A-Za-z0-9_./-]{1,200}", allowed="a path")
     """The path to the Dockerfile within the repository."""
@@ -326,7 +326,8 @@ class GitHub:
     environment: str = key(
         "production",
         pattern=r"(?! )(?:(?![*?$])[ -~¡-ÿ]){1,255}(?<! )",
-        allowed="an environment's name: up to 255 Latin letters, digits and signs, but *, ? and $",
+        allowed="an environment name of up to 255 Latin letters, digits and symbols, except *, ? "
+        "and $",
     )
     """The GitHub environment that a job must use to assume the role."""
     register: bool = keyword(False)
@@ -367,7 +368,7 @@ def _check_alarms(configuration: Configuration, origin: Origin) -> None:
     own, period = configuration.alarms.own, configuration.alarms.period_seconds
     for alarm in own:
         if found := re.fullmatch(r"arn:aws[a-z-]*:cloudwatch:[a-z0-9-]+:\d{12}:alarm:(.+)", alarm):
-            origin.refuse("alarms.own", f'must have the name "{found[1]}", not the alarm\'s ARN')
+            origin.refuse("alarms.own", f'must list alarm names, not ARNs. Use "{found[1]}"')
     if period % 60:  # load balancers send their metrics once a minute
         origin.refuse("alarms.period_seconds", f"must be a multiple of 60, not {period}")
 
@@ -380,8 +381,8 @@ def _check_deadline(configuration: Configuration, origin: Origin) -> None:
     if (needed := moves + compares + wait) >= deadline:
         origin.refuse(
             "deployment.deadline_minutes",
-            f"must be more than {needed}, not {deadline}: deployment.config takes {moves} "
-            f"minutes until green has all users, and then the old tasks stay for {wait} "
+            f"must be more than {needed}, not {deadline}. The traffic shift takes {moves} minutes "
+            f"(deployment.config), and the old tasks then keep running for {wait} minutes "
             "(termination_wait_minutes and bake_minutes)"
-            + (f"; the checks of metrics may take {compares} more" if compares else ""),
+            + (f". Metric checks can take another {compares} minutes" if compares else ""),
         )

@@ -38,8 +38,8 @@ SECRET = rf"{_SECRET_NAME}|arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:\d{{12}}:sec
 PEER_PORT = 2380
 PORT = {"least": 1, "most": 65535}
 _PATH = r"/[A-Za-z0-9._~/:@+,;=%-]*(\?[A-Za-z0-9._~/:@+,;=&%-]+)?"
-PATH = {"pattern": _PATH, "allowed": "a path that starts with /, with its query if it has one"}
-OPTIONAL_PATH = {"pattern": f"|{_PATH}", "allowed": f"{PATH['allowed']}; or empty"}
+PATH = {"pattern": _PATH, "allowed": "a path that starts with /, with an optional query string"}
+OPTIONAL_PATH = {"pattern": f"|{_PATH}", "allowed": f"{PATH['allowed']}, or empty"}
 
 
 class KeyRule(NamedTuple):
@@ -166,23 +166,23 @@ def check_secret(secret: str) -> None:
     is_arn, has_suffix = secret.startswith("arn:"), re.search(r"-[A-Za-z0-9]{6}$", secret)
     if "rds!" in secret:  # how the names of the secrets that Amazon RDS manages begin
         raise ValueError(
-            "must be a secret of your own: RDS changes the password in this one every seven days, "
-            "and a running task never gets the new one"
+            "cannot be an RDS-managed secret. RDS rotates the password every seven days, and "
+            "running tasks would keep the old one. Create a separate secret"
         )
     if is_arn and not has_suffix:
         raise ValueError(
-            "must be the whole ARN, with the hyphen and the six characters at its end, or only the "
-            f'name: "{secret.rpartition(":")[2]}"'
+            "is a partial ARN. Use the complete ARN, which ends in a hyphen and six characters, or "
+            f'just the name "{secret.rpartition(":")[2]}"'
         )
     if has_suffix and not is_arn:
         raise ValueError(
-            "must be the whole ARN, because the secret's name ends with a hyphen and six "
-            f'characters: AWS would read "{secret}" as the end of an ARN'
+            f'must be the secret\'s complete ARN. The name "{secret}" ends in a hyphen and six '
+            "characters, which AWS would mistake for an ARN suffix"
         )
 
 
 OPTIONAL_SECRET = {
     "pattern": f"|{SECRET}",
-    "allowed": "the name or the ARN of a secret in Secrets Manager, or empty",
+    "allowed": "the name or ARN of a secret in Secrets Manager, or empty",
     "check": check_secret,
 }

@@ -49,7 +49,7 @@ class LoadBalancer:
     host: str = key(
         "",
         pattern=r"|(?=.{4,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]",
-        allowed="a host name in small letters, such as play.example.com, or empty",
+        allowed="a lowercase hostname such as play.example.com, or empty",
         clean=clean_host,
     )
     """The hostname that clients connect to. The certificate must be valid for this name."""
@@ -116,16 +116,16 @@ def check(configuration: Configuration, origin: Origin) -> None:
     if not balancer.plain_http and not balancer.host:
         origin.refuse(
             "load_balancer.host",
-            "is missing: the hooks connect to the test listener by the load balancer's own name, "
-            "which no certificate is for, so they check the certificate for the name that users "
-            "connect to; give that name",
+            "is missing. Set it to the hostname that clients connect to. The lifecycle hooks need "
+            "it to verify the test listener's certificate, which does not cover the load "
+            "balancer's own DNS name",
         )
     for name in ("listener_port", "test_listener_port"):
         if getattr(balancer, name) == configuration.redirecting_port:
             origin.refuse(
                 f"load_balancer.{name}",
-                f"must not be {REDIRECTING_PORT} with a certificate: that port sends users from "
-                "HTTP to the production listener; use 443",
+                f"cannot be {REDIRECTING_PORT} when a certificate is set, because that port "
+                "redirects HTTP requests to the production listener. Use 443",
             )
 
 
@@ -134,16 +134,16 @@ def _check_paths(configuration: Configuration, origin: Origin) -> None:
     if not configuration.trial_path and not service.websocket_path:
         origin.refuse(
             "service.trial_path",
-            f"is missing: the health check is on port {service.health[0]}, so the hooks do not "
-            f"know what port {service.port} answers; give service.trial_path or "
+            f"is missing. The health check uses port {service.health[0]}, so the lifecycle hooks "
+            f"have no path to test on port {service.port}. Set service.trial_path or "
             "service.websocket_path",
         )
     if configuration.trial.requests and not configuration.trial_path:
         origin.refuse(
-            "trial.requests", "needs service.trial_path: the requests must be answered by HTTP"
+            "trial.requests", "requires service.trial_path, the HTTP path to send the requests to"
         )
     if len(service.health_path) > 1024:  # Elastic Load Balancing's limit
-        origin.refuse("service.health_path", "may have 1,024 characters")
+        origin.refuse("service.health_path", "must be at most 1,024 characters long")
 
 
 def _check_grpc(configuration: Configuration, origin: Origin) -> None:
@@ -153,21 +153,26 @@ def _check_grpc(configuration: Configuration, origin: Origin) -> None:
     if balancer.plain_http or not (balancer.certificate or configuration.adopt.test_listener):
         origin.refuse(
             "load_balancer.grpc",
-            "needs load_balancer.certificate, and no plain_http: AWS forwards gRPC only from HTTPS "
-            "listeners. Without a certificate, let gRPC clients connect to the tasks, with "
-            "load_balancer.internal and discovery.cloud_map",
+            "requires load_balancer.certificate and cannot be used with plain_http, because AWS "
+            "forwards gRPC only from HTTPS listeners. If you have no certificate, set "
+            "load_balancer.internal and discovery.cloud_map so that gRPC clients can connect "
+            "directly to the tasks",
         )
-    why = "cannot be used with load_balancer.grpc, which answers HTTP/1.1 with 464"
+    why = (
+        "cannot be used with load_balancer.grpc, because the load balancer rejects HTTP/1.1 "
+        "requests with status 464"
+    )
     if service.websocket_path:
-        origin.refuse("service.websocket_path", f"{why}; remove the key")
+        origin.refuse("service.websocket_path", f"{why}. Remove the key")
     for number, own in enumerate(configuration.checks, 1):
         if own.path:
-            origin.refuse(f"checks[{number}].path", f"{why}; make the call in a function")
+            origin.refuse(f"checks[{number}].path", f"{why}. Use a `function` check instead")
     if not _GRPC_METHOD.fullmatch(configuration.trial_path):
         origin.refuse(
             "service.trial_path",
-            "must be a method like /package.Service/Method with load_balancer.grpc, "
-            f'not "{service.trial_path}"; remove the key to use the standard health check',
+            "must be a gRPC method such as /package.Service/Method when load_balancer.grpc is "
+            f'set, not "{service.trial_path}". Remove the key to use the standard gRPC health '
+            "check",
         )
 
 
@@ -176,19 +181,19 @@ def _check_protocol(configuration: Configuration, origin: Origin) -> None:
     where = "load_balancer.certificate"
     if balancer.certificate and balancer.plain_http:
         origin.refuse(
-            where, "is not used by listeners with plain_http = true; remove one of the two keys"
+            where, "cannot be combined with plain_http = true. Remove one of the two keys"
         )
     if configuration.adopt.test_listener:
         if balancer.certificate:
             origin.refuse(
                 where,
-                "is for listeners that the stack creates, but both are adopted and have their own "
-                "certificates; remove the key",
+                "has no effect, because both listeners are adopted and keep their own "
+                "certificates. Remove the key",
             )
     elif not balancer.certificate and not balancer.plain_http:
         origin.refuse(
             where,
-            "is missing: without one everybody on the way can read and change what users and "
-            "service send; give the ARN of a certificate in AWS Certificate Manager, in the load "
-            "balancer's region, or choose HTTP with load_balancer.plain_http = true",
+            "is missing. Set it to the ARN of an AWS Certificate Manager certificate in the load "
+            "balancer's region. To use unencrypted HTTP, which can be read or modified in "
+            "transit, set load_balancer.plain_http = true",
         )

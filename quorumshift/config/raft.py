@@ -41,8 +41,8 @@ _SHARED_PORTS = {("raft.port", "service.port"), ("raft.bootstrap_port", "raft.re
 """The pairs of keys that may name the same port."""
 _POLICY = Policy()
 STATIC_NEEDS = (
-    'static membership: deployment.engine = "rolling", one service for each node in '
-    'cluster.services, and no cluster.membership = "managed"'
+    'static membership (set deployment.engine = "rolling", list one service per node in '
+    'cluster.services, and do not set cluster.membership = "managed")'
 )
 """How a server that can only be read is deployed."""
 
@@ -58,7 +58,7 @@ class Raft:
     without: tuple[str, ...] = key(
         Unsaid(),
         pattern="|".join(OPTIONAL),
-        allowed="learners or transfer (without removal the old votes would stay for ever)",
+        allowed="learners or transfer",
     )
     """The optional features that your Raft implementation lacks: learners, leadership transfer, or
     both. Member removal isn't optional, because old voters would stay in the cluster forever. For
@@ -91,7 +91,7 @@ class Raft:
     tls_name: str = key(
         "",
         pattern=r"|[A-Za-z0-9*.-]{1,253}(,[A-Za-z0-9*.-]{1,253})*",
-        allowed="host names with commas between them, or empty",
+        allowed="comma-separated hostnames, or empty",
         clean=lambda text: text.replace(", ", ","),
     )
     """The hostname to expect in the nodes' certificates. If you omit it, each certificate must be
@@ -110,7 +110,7 @@ class Raft:
     waits_with: str = key(
         "",
         pattern=rf"|(?=.{{,80}}$){VARIABLE}=.+",
-        allowed="NAME=value in up to 80 characters, or empty",
+        allowed="a NAME=value pair of up to 80 characters, or empty",
     )
     """The environment variable that keeps a new node from making itself a voter, if your server
     needs one. For example, ``AUTO_PROMOTE=false``. quorumshift rejects any revision that doesn't
@@ -185,7 +185,7 @@ class Discovery:
     cloud_map: str = keyword(
         "",
         pattern=r"|(?=.{1,227}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?",
-        allowed="a domain name in small letters, such as orders.internal, or empty",
+        allowed="a lowercase domain name such as orders.internal, or empty",
         clean=clean_host,
     )
     """A Cloud Map private DNS namespace for the stacks to create. The hostname
@@ -218,7 +218,11 @@ class Database:
     """The path to a PEM or DER file with the CA certificates to trust, relative to
     ``quorumshift.toml``. If you omit it, the system's certificate authorities are used, which don't
     include the Amazon RDS CAs."""
-    region: str = key("", pattern=r"|[A-Za-z0-9._-]{1,50}", allowed="up to 50 letters, or empty")
+    region: str = key(
+        "",
+        pattern=r"|[A-Za-z0-9._-]{1,50}",
+        allowed="up to 50 characters from A-Z, a-z, 0-9, ., _ and -, or empty",
+    )
     """Only rows of the ``servers`` table with this value in their ``region`` column are used. It's
     required when ``discovery.kind`` is ``postgres``."""
     environment: Mapping[str, str] = key(
@@ -253,13 +257,12 @@ def _check_membership(configuration: Configuration, origin: Origin) -> None:
     kind = choices.kind_rules(configuration.raft.dialect)
     static = configuration.membership == STATIC and not configuration.layout.has_load_balancer
     if not (kind.counts_votes or static):
-        needs = 'deployment.engine = "rolling", and no cluster.membership = "managed"'
-        origin.refuse("raft.dialect", f'"{kind.name}" can only be read; it needs {needs}')
+        needs = 'Set deployment.engine = "rolling", and do not set cluster.membership = "managed"'
+        origin.refuse("raft.dialect", f'"{kind.name}" does not support membership changes. {needs}')
     if not kind.full_capabilities.removal and not static:
         origin.refuse(
             "raft.dialect",
-            f'"{kind.name}" can only be read, so its members cannot be replaced; it needs '
-            f"{STATIC_NEEDS}",
+            f'"{kind.name}" does not support membership changes, so it requires {STATIC_NEEDS}',
         )
 
 
@@ -274,15 +277,15 @@ def _check_policy(configuration: Configuration, origin: Origin) -> None:
     if counted and raft.tolerance > (count - 1) // 2:
         origin.refuse(
             "raft.tolerance",
-            f"must be at most {(count - 1) // 2}, not {raft.tolerance}: "
-            f"{count} voters do not survive more failures",
+            f"must be at most {(count - 1) // 2}, not {raft.tolerance}. A cluster of {count} "
+            "voters cannot tolerate more failures than that",
         )
     if (minutes := raft.lock_minutes) < SHORTEST_MINUTES:
         origin.refuse(
             "raft.lock_minutes",
-            f"must be {SHORTEST_MINUTES} to 2,880, not {minutes}: a deployment waits an hour for "
-            "the handover, and only the handover renews locks in that hour; if it dies, a shorter "
-            "lock would expire too early to protect the votes",
+            f"must be {SHORTEST_MINUTES} to 2,880, not {minutes}. If the vote handover crashes, "
+            "nothing renews the locks for up to an hour, so shorter locks could expire and leave "
+            "the voters unprotected",
         )
 
 
@@ -297,19 +300,17 @@ def _check_connections(configuration: Configuration, origin: Origin) -> None:
             and configuration.counts_votes
             and (where, taken[port]) not in _SHARED_PORTS
         ):
-            origin.refuse(where, f"must differ from {taken[port]}, which is {port} too")
+            origin.refuse(where, f"must differ from {taken[port]} (both are {port})")
         taken[port] = where
     if raft.tls_name and raft.tls == TLS_OFF:
-        origin.refuse("raft.tls_name", f'needs raft.tls = "{VERIFY_FULL}", which checks the name')
+        origin.refuse("raft.tls_name", f'has no effect unless raft.tls = "{VERIFY_FULL}"')
 
 
 def _check_database(configuration: Configuration, origin: Origin) -> None:
     """Check what holds with every server kind: any container may get variables from a database."""
     database = configuration.database
     if database.environment and not database.secret:
-        origin.refuse(
-            "database.environment", "takes its values from database.secret, which is missing"
-        )
+        origin.refuse("database.environment", "requires database.secret, which supplies its values")
     if not (file := database.certificates):
         return
     try:
@@ -317,8 +318,10 @@ def _check_database(configuration: Configuration, origin: Origin) -> None:
     except NoSuchFile:
         origin.refuse(
             "database.ca_file",
-            f"names {file}, which does not exist; put the certificates (PEM) of the database's "
-            "authority there, or remove the key to trust the system's authorities",
+            f"points to {file}, which does not exist. Save the database's CA certificates there "
+            "in PEM format, or remove the key to use the system's trusted CAs",
         )
     except BadFile as error:
-        origin.refuse("database.ca_file", f"names {file}: {error.located}")
+        origin.refuse(
+            "database.ca_file", f"points to {file}, which cannot be used: {error.located}"
+        )

@@ -40,7 +40,7 @@ KEY = "format"
 _LOG = logging.getLogger(__name__)
 _LOG.setLevel(logging.WARNING)  # importing the Step Functions SDK sets the root logger to ERROR
 _RAISED_MINIMUMS = (
-    ("alarms", "period_seconds", (10, 30), 60, "load balancers send their metrics once a minute"),
+    ("alarms", "period_seconds", (10, 30), 60, "load balancers publish metrics only once a minute"),
     (
         "raft",
         "lock_minutes",
@@ -159,7 +159,7 @@ def _parse(path: Path) -> tuple[str, dict[str, Any]]:
     try:
         return read_toml(path)
     except NoSuchFile as error:
-        raise InvalidConfiguration(f"{error}; `quorumshift init` writes one") from None
+        raise InvalidConfiguration(f"{error}. Run `quorumshift init` to create one") from None
     except BadFile as error:
         raise InvalidConfiguration(str(error)) from None
 
@@ -241,7 +241,7 @@ def _selected(table: str, configuration: Configuration, origin: Origin) -> OwnKe
         if owners and dotted not in own.exclusive and not asks_nothing:
             names = " or ".join(f'"{name}"' for name in owners)
             why = known[owners[0]].exclusive[dotted]
-            origin.refuse(dotted, f"needs {table}.{selector} = {names}: {why}")
+            origin.refuse(dotted, f"requires {table}.{selector} = {names}: {why}")
     return own
 
 
@@ -285,8 +285,8 @@ def _check_function_variables(configuration: Configuration, origin: Origin) -> N
                 lengths[name] += len(value)
         origin.refuse(
             max(lengths, key=lengths.__getitem__),
-            f"is too long: the functions' settings have at least {size:,} bytes, and Lambda takes "
-            f"{_FUNCTION_VARIABLES_BYTES:,}; shorten it",
+            "is too long. The Lambda functions' environment variables would total at least "
+            f"{size:,} bytes, and the limit is {_FUNCTION_VARIABLES_BYTES:,}. Shorten the value",
         )
 
 
@@ -298,12 +298,12 @@ def _take_format(tables: dict[str, Any], origin: Origin) -> int | None:
     """
     found = tables.pop(KEY, None)
     if found is not None and (type(found) is not int or found < 1):
-        origin.refuse(KEY, f"must be a whole number from 1; write {KEY} = {FORMAT}")
+        origin.refuse(KEY, f"must be a positive integer. Set {KEY} = {FORMAT}")
     if found is not None and found > FORMAT:
         origin.refuse(
             KEY,
-            f"is {found}, and quorumshift {VERSION} reads formats up to {FORMAT}; install the "
-            "newer quorumshift that this file is for",
+            f"is {found}, but quorumshift {VERSION} only supports formats up to {FORMAT}. Upgrade "
+            "quorumshift to use this file",
         )
     return found
 
@@ -319,7 +319,10 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> None:
         value = values.get(key) if isinstance(values, dict) else None
         if type(value) is int and value in old and dotted not in origin.overridden:
             tables[table][key] = new
-            _warn(f"{origin.place(dotted)}: {dotted} = {value} counts as {new}: {why}; write {new}")
+            _warn(
+                f"{origin.place(dotted)}: {dotted} = {value} is treated as {new} because {why}. "
+                f"Change it to {new}"
+            )
 
 
 @functools.cache  # a command may read its file many times

@@ -29,7 +29,7 @@ from quorumshift.files import MOST_LEVELS, plain_spaces
 
 SELECTORS = {"raft": "dialect", "deployment": "engine"}
 """Table → its key that selects a server kind or an engine."""
-_WORDS = {str: "a string", int: "a whole number", float: "a number", bool: "true or false"}
+_WORDS = {str: "a string", int: "an integer", float: "a number", bool: "true or false"}
 MOST_CHARACTERS = 4096
 """The limit for a value, except for the container's variables and commands."""
 MOST_ITEMS = 1000
@@ -56,7 +56,7 @@ class Origin:
         """Raise ``InvalidConfiguration`` with the position of ``table.key`` or ``table``."""
         given = {dotted, dotted.partition("[")[0]}
         if any(each in given or each.startswith(f"{dotted}.") for each in self.overridden):
-            raise InvalidConfiguration(f"{dotted}, given as an option, {problem}")
+            raise InvalidConfiguration(f"{dotted} (set by an option) {problem}")
         name = dotted if len(dotted) <= 200 else dotted[:197] + "..."
         raise InvalidConfiguration(f"{self.place(dotted)}: {name} {problem}")
 
@@ -119,7 +119,7 @@ def read_tables(kind: Any, tables: Mapping[str, Any], origin: Origin) -> Any:
     known = sections(kind)
     for name in tables:
         if name not in known and not origin.may_be_newer:
-            origin.refuse(name, f"is not known; the tables are {', '.join(known)}")
+            origin.refuse(name, f"is not a known table. Valid tables: {', '.join(known)}")
     return kind(
         **{
             field: read_section(section, name, tables, origin)
@@ -134,7 +134,7 @@ def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: Origin
         return _read_table(kind, name, tables.get(name, {}), origin)
     several = tables.get(name, [])
     if not isinstance(several, list) or not all(isinstance(each, dict) for each in several):
-        origin.refuse(name, f"must be tables, each [[{name}]], not {_shown(several)}")
+        origin.refuse(name, f"must be an array of tables ([[{name}]]), not {_shown(several)}")
     _check_length(several, name, origin)
     (item, _) = typing.get_args(kind)
     return tuple(
@@ -164,7 +164,7 @@ def key_types(table: type[Any]) -> Mapping[str, Any]:
 
 def _read_table(kind: Any, table: str, values: Any, origin: Origin) -> Any:
     if not isinstance(values, dict):
-        origin.refuse(table, f"must be a table, [{table}], not {_shown(values)}")
+        origin.refuse(table, f"must be a table ([{table}]), not {_shown(values)}")
     hints, keys, read = key_types(kind), keys_of(kind), {}
     own_tables = {}
     if table in SELECTORS:
@@ -172,19 +172,22 @@ def _read_table(kind: Any, table: str, values: Any, origin: Origin) -> Any:
     known = [*keys, *own_tables]
     for name in values:
         if name not in known and not origin.may_be_newer:
-            origin.refuse(f"{table}.{name}", f"is not known; [{table}] may have {', '.join(known)}")
+            origin.refuse(
+                f"{table}.{name}",
+                f"is not a known key. Valid keys in [{table}]: {', '.join(known)}",
+            )
     for name, entry in keys.items():
         dotted, rule = f"{table}.{name}", rule_of(entry)
         if name in values:
             read[name] = _read(hints[name], rule, values[name], dotted, origin)
         elif entry.default is dataclasses.MISSING and entry.default_factory is dataclasses.MISSING:
             allowed = rule.allowed or _WORDS.get(hints[name], "a list or a table")
-            origin.refuse(dotted, f"is missing; add it to [{table}]: {allowed}")
+            origin.refuse(dotted, f"is missing from [{table}]. It must be {allowed}")
     if selector := SELECTORS.get(table):
         chosen = read.get(selector, keys[selector].default)
         for name in rooms(table):
             if name != chosen and values.get(name):
-                origin.refuse(f"{table}.{name}", f'needs {table}.{selector} = "{name}"')
+                origin.refuse(f"{table}.{name}", f'requires {table}.{selector} = "{name}"')
         if own := own_tables.get(chosen):
             read["options"] = _read_table(own, f"{table}.{chosen}", values.get(chosen, {}), origin)
     return kind(**read)
@@ -197,7 +200,9 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
         return _read_mapping(typing.get_args(kind)[1], rule, value, dotted, origin)
     if rule.lines and isinstance(value, list | str):
         lines = value.strip().splitlines() if isinstance(value, str) else value
-        return "\n".join(_read_list(rule._replace(allowed="one question"), lines, dotted, origin))
+        return "\n".join(
+            _read_list(rule._replace(allowed="a single-line check"), lines, dotted, origin)
+        )
     if type(value) is int and (kind is float or rule.numbers):
         value = kind(value)
     if type(value) is not kind:
@@ -215,37 +220,39 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
 
 def _read_list(rule: KeyRule, value: Any, dotted: str, origin: Origin) -> tuple[str, ...]:
     """Read a list of strings. The rule applies to each of them."""
-    wanted = f"must be a list of strings, each {rule.allowed or rule.pattern}"
+    wanted = f"Each item must be {rule.allowed or rule.pattern}"
     if rule.dates:
         listed = value if isinstance(value, list) else [value]
         value = [str(one) if type(one) is datetime.date else one for one in listed]
     if not isinstance(value, list):
-        origin.refuse(dotted, f"{wanted}, not {_shown(value)}")
+        origin.refuse(dotted, f"must be a list of strings, not {_shown(value)}. {wanted}")
     _check_length(value, dotted, origin)
     items = [_text(rule, one, dotted, origin) if isinstance(one, str) else one for one in value]
     for item in items:
         if not isinstance(item, str) or not re.fullmatch(rule.pattern or ".*", item):
-            origin.refuse(dotted, f"{wanted}; {_shown(item)} is not")
+            origin.refuse(dotted, f"has an invalid item, {_shown(item)}. {wanted}")
         # Two spellings of one item are no mistake.
         if not rule.repeats and value.count(item) > 1:
-            origin.refuse(dotted, f"names {_shown(item)} twice")
+            origin.refuse(dotted, f"lists {_shown(item)} more than once")
     return tuple(items if rule.repeats else dict.fromkeys(items))
 
 
 def _check_length(items: list[Any], dotted: str, origin: Origin) -> None:
     if len(items) > MOST_ITEMS:
-        origin.refuse(dotted, f"may have {MOST_ITEMS:,} items, not {len(items):,}")
+        origin.refuse(dotted, f"can have at most {MOST_ITEMS:,} items, but has {len(items):,}")
 
 
 def _text(rule: KeyRule, text: str, dotted: str, origin: Origin) -> str:
     """Return the canonical form. The length is checked first, so that no pattern takes long."""
     if len(text) > MOST_CHARACTERS and not rule.verbatim:
-        origin.refuse(dotted, f"may have {MOST_CHARACTERS:,} characters, not {len(text):,}")
+        origin.refuse(
+            dotted, f"can have at most {MOST_CHARACTERS:,} characters, but has {len(text):,}"
+        )
     controls = "\0" if rule.verbatim else "[\0-\x08\x0e-\x1f\x7f-\x9f]"
     if not rule.repeats and (found := re.search(controls, text)):
         origin.refuse(dotted, f"must not contain the control character U+{ord(found[0]):04X}")
     if "${Token[" in text and origin.text:
-        origin.refuse(dotted, "must not contain ${Token[, which the CDK takes for its own")
+        origin.refuse(dotted, "must not contain ${Token[, which is reserved by the CDK")
     if rule.verbatim:
         return text
     if rule.any_spaces:
@@ -267,9 +274,7 @@ def _read_mapping(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Ori
         origin.refuse(dotted, f"must be a table of names and values, not {_shown(value)}")
     for name in value:
         if rule.names is not None and not re.fullmatch(rule.names, name):
-            origin.refuse(
-                f"{dotted}.{name}", f"is not a name that is allowed here; allowed: {rule.names}"
-            )
+            origin.refuse(f"{dotted}.{name}", f"is not a valid name. Names must match {rule.names}")
     item = rule._replace(names=None)
     return types.MappingProxyType(
         {name: _read(kind, item, each, f"{dotted}.{name}", origin) for name, each in value.items()}

@@ -45,21 +45,21 @@ _MOST_SECRETS = 450
 _IN_ECR = re.compile(r"\d{12}\.dkr[.-]ecr[^/]*\.(?:amazonaws\.com(?:\.cn)?|on\.aws)(?:/|$)(.*)")
 _NAME = {
     "pattern": r"[a-z][a-z0-9-]{0,23}[a-z0-9]",
-    "allowed": "2 to 25 of a-z, 0-9 and -, a letter first",
+    "allowed": "2 to 25 characters from a-z, 0-9 and -, starting with a letter",
 }
 _COMMAND = {
     "pattern": r"[^\x00]*",
-    "allowed": "a word of the command, which no shell reads",
+    "allowed": "one of the command's arguments, with no shell expansion",
     "repeats": True,
     "verbatim": True,
 }
 _GIVEN_NAME = {
     "pattern": "|[A-Za-z0-9_-]{1,100}",
-    "allowed": "up to 100 of A-Z, a-z, 0-9, _ and -, or empty",
+    "allowed": "up to 100 characters from A-Z, a-z, 0-9, _ and -, or empty",
 }
 _IN_CODEDEPLOY = {
     "pattern": "|[A-Za-z0-9+=,.@_-]{1,100}",
-    "allowed": "up to 100 of A-Z, a-z, 0-9 and +=,.@_-, or empty",
+    "allowed": "up to 100 characters from A-Z, a-z, 0-9 and +=,.@_-, or empty",
 }
 _PLAIN_VARIABLE = r"[A-Za-z_][A-Za-z0-9_.-]*"
 _SECRET_VARIABLE = re.compile(
@@ -77,7 +77,7 @@ _DISPOSABLE = frozenset({"staging", "stage", "dev", "development", "test", "qa",
 
 MOST_NODES = 30
 """Of a declared server. An execution's payload and history are tested with so many."""
-_COUNTS = f"3, 5, 7 or 9; for a declared server 2 to {MOST_NODES}"
+_COUNTS = f"3, 5, 7 or 9, or 2 to {MOST_NODES} for a declared server"
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,9 @@ class Service:
     ``<name>-service`` stack, the ``<name>-deploy`` state machine and the ``<name>-observe`` Lambda
     function."""
     container: str = key(
-        "app", pattern=r"[A-Za-z0-9_-]{1,255}", allowed="up to 255 of A-Z, a-z, 0-9, _ and -"
+        "app",
+        pattern=r"[A-Za-z0-9_-]{1,255}",
+        allowed="up to 255 characters from A-Z, a-z, 0-9, _ and -",
     )
     """The name of the container whose image you deploy. In an adopted service, the load balancer
     can target a different container, such as a proxy."""
@@ -142,13 +144,17 @@ class Service:
     """The container's plain-text environment variables, for example ``{LOG_LEVEL = "info"}``.
     Anyone who can view the task definition can read them, so quorumshift rejects variables that
     look like secrets, such as ``DB_PASSWORD`` or ``API_TOKEN``."""
-    not_secret: tuple[str, ...] = keyword((), pattern=r"[^=]+", allowed="the name of a variable")
+    not_secret: tuple[str, ...] = keyword(
+        (), pattern=r"[^=]+", allowed="an environment variable name"
+    )
     """The variables in ``environment`` to accept even though they look like secrets."""
     secrets: Mapping[str, str] = key({}, names=VARIABLE, **_NAME)
     """Secrets for the stack to generate, as a map from environment variable to secret name. For
     example, ``{JWT_SECRET = "jwt"}`` creates the secret ``<name>/jwt`` and passes it to the
     container as ``JWT_SECRET``. For existing secrets, use ``adopt.secrets``."""
-    kms_key_variable: str = keyword("", pattern=f"|{VARIABLE}", allowed="a variable, or empty")
+    kms_key_variable: str = keyword(
+        "", pattern=f"|{VARIABLE}", allowed="an environment variable name, or empty"
+    )
     """If you set this, the stack creates a KMS key that the tasks can use, and passes its ARN in
     the environment variable with this name. The KMS key is retained when you delete the stack."""
     capacity_providers: Mapping[str, int] = key(
@@ -213,7 +219,7 @@ class Environment:
     vpc_range: str = keyword(
         "10.0.0.0/16",
         pattern=r"(\d{1,3}\.){3}\d{1,3}/(1[6-9]|2[0-4])",
-        allowed="an IPv4 range of /16 to /24",
+        allowed="an IPv4 CIDR block between /16 and /24",
     )
     """The CIDR block, if the stacks create the VPC. Choose it before you create the stacks, because
     changing it replaces the VPC."""
@@ -236,7 +242,7 @@ class Environment:
     cloudformation_role: str = keyword(
         "",
         pattern=r"|arn:aws[a-z-]*:iam::\d{12}:role/[\w+=,.@/-]{1,512}",
-        allowed="the ARN of a role, or empty",
+        allowed="an IAM role ARN, or empty",
     )
     """The service role that CloudFormation assumes during ``install`` and ``uninstall``. If you
     omit it, CloudFormation uses your credentials."""
@@ -295,17 +301,19 @@ class Cluster:
     table requires the ``rolling`` engine."""
 
     services: tuple[str, ...] = key(
-        (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="the bare name of a service of names.cluster"
+        (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="an ECS service name, not an ARN"
     )
     """The ECS services, if each node has its own, for example ``["node-1", "node-2", "node-3"]``.
     They must all be in the ECS cluster ``names.cluster``. For a declared server, each service can
     run several nodes. Omit this key if ``names.service`` runs all the nodes."""
     other_containers: tuple[str, ...] = keyword(
-        (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="up to 255 of A-Z, a-z, 0-9, _ and -"
+        (),
+        pattern=r"[A-Za-z0-9_-]{1,255}",
+        allowed="up to 255 characters from A-Z, a-z, 0-9, _ and -",
     )
     """The names of the server's container in the other services, if they differ from
     ``service.container``."""
-    membership: str = key("", pattern="|managed|static", allowed="managed, static, or empty")
+    membership: str = key("", pattern="|managed|static", allowed="managed or static, or empty")
     """How a replacement task joins the cluster. With ``managed``, it joins as a new member, and the
     guard removes the old member. With ``static``, it rejoins with the same member ID, and the guard
     never changes the member list. The default is ``static`` for a declared server, or if you set
@@ -387,19 +395,26 @@ def _check_count(configuration: Configuration, origin: Origin) -> None:
     where = "service.desired_count"
     if not choices.kind_rules(configuration.raft.dialect).counts_votes:
         if count == 1:
-            origin.refuse(where, f"must be 2 to {MOST_NODES}: a single node has none to wait for")
+            origin.refuse(
+                where,
+                f"must be 2 to {MOST_NODES}. A single node cannot be guarded, because no other "
+                "node stays up while it restarts",
+            )
         return
     if count > 9:
         origin.refuse(where, f"must be 3, 5, 7 or 9, not {count}")
     if count < 3:
-        origin.refuse(where, f"must be 3, 5, 7 or 9, not {count}: fewer than 3 survive no failure")
+        origin.refuse(
+            where,
+            f"must be 3, 5, 7 or 9, not {count}. A smaller cluster cannot tolerate any failure",
+        )
     if count % 2 == 0:
         near = f"{count - 1} or {count + 1}"
         origin.refuse(
             where,
-            f"must be 3, 5, 7 or 9, not {count}: {count} voters survive no more failures than "
-            f"{count - 1}, and a network failure can cut them into two halves without a quorum; "
-            f"use {near}",
+            f"must be 3, 5, 7 or 9, not {count}. A cluster of {count} voters tolerates no more "
+            f"failures than one of {count - 1}, and a network partition can split it in half, "
+            f"leaving neither side with a quorum. Use {near}",
         )
 
 
@@ -407,7 +422,7 @@ def _check_size(configuration: Configuration, origin: Origin) -> None:
     service = configuration.service
     if service.cpu not in _FARGATE_MEMORY:
         sizes = ", ".join(str(size) for size in _FARGATE_MEMORY)
-        origin.refuse("service.cpu", f"must be one of Fargate's sizes {sizes}, not {service.cpu}")
+        origin.refuse("service.cpu", f"must be a Fargate CPU size ({sizes}), not {service.cpu}")
     sizes_of_memory = _FARGATE_MEMORY[service.cpu]
     if service.memory not in sizes_of_memory:
         step = sizes_of_memory[1] - sizes_of_memory[0]
@@ -419,12 +434,14 @@ def _check_size(configuration: Configuration, origin: Origin) -> None:
         )
     if not any(service.capacity_providers.values()):
         origin.refuse(
-            "service.capacity_providers", "must give one provider a weight over 0: FARGATE = 1"
+            "service.capacity_providers",
+            "must give at least one provider a weight above 0, for example FARGATE = 1",
         )
     if service.on_demand_base and not service.capacity_providers.get(SPOT):
         origin.refuse(
             "service.on_demand_base",
-            f"needs {SPOT} in service.capacity_providers: without it every task runs on demand",
+            f"requires {SPOT} in service.capacity_providers. Without Spot, all tasks already run "
+            "on demand",
         )
 
 
@@ -433,8 +450,8 @@ def _check_scaling(configuration: Configuration, origin: Origin) -> None:
     if scaling.enabled and not scaling.minimum <= count <= scaling.maximum:
         origin.refuse(
             "scaling.minimum" if count < scaling.minimum else "scaling.maximum",
-            f"must include service.desired_count ({count}), which is not within {scaling.minimum} "
-            f"to {scaling.maximum}",
+            f"conflicts with service.desired_count ({count}), which must be within the scaling "
+            f"range of {scaling.minimum} to {scaling.maximum}",
         )
 
 
@@ -445,12 +462,12 @@ def _check_commands(configuration: Configuration, origin: Origin) -> None:
         ("rehearsal.command", configuration.rehearsal.command),
     ):
         if command and not command[0].strip():
-            origin.refuse(name, "must begin with a program, not with an empty string")
+            origin.refuse(name, "must start with a program name, not an empty string")
     if health and health[0] in {"CMD", "CMD-SHELL"}:
         origin.refuse(
             "service.health_command",
-            f'must begin with the program, not with "{health[0]}"; for a shell, write '
-            '["sh", "-c", "…"]',
+            f'must start with a program name, not "{health[0]}". To use a shell, write ["sh", '
+            '"-c", "…"]',
         )
 
 
@@ -469,23 +486,23 @@ def _check_variables(configuration: Configuration, origin: Origin) -> None:
         for name in variables:
             where = f"{table}.{name}"
             if name in provided:
-                origin.refuse(where, f'is set by the stacks, to "{provided[name]}"; remove the key')
+                origin.refuse(where, f'is set automatically to "{provided[name]}". Remove the key')
             if (other := sources.setdefault(name, table)) != table:
-                origin.refuse(where, f"is in [{other}] too; remove one of them")
+                origin.refuse(where, f"is also set in [{other}]. Remove one of the two")
     for name, value in service.environment.items():
         if name in service.not_secret or not looks_secret(name, value):
             continue
         if _IN_URL.search(value):
             origin.refuse(
                 f"service.environment.{name}",
-                "contains a password in its URL, but everybody with the console can read plain "
-                "variables; put the URL into [service.secrets]",
+                "contains a URL with a password, and anyone with console access can read "
+                "plain-text variables. Move the URL to [service.secrets]",
             )
         origin.refuse(
             f"service.environment.{name}",
-            "looks like a secret, but everybody with the console can read plain variables; "
-            "move it to [service.secrets], [adopt.secrets] or [database.environment]; if it "
-            "is no secret, name it in service.not_secret",
+            "looks like a secret, and anyone with console access can read plain-text variables. "
+            "Move it to [service.secrets], [adopt.secrets] or [database.environment]. If it is "
+            "not a secret, add it to service.not_secret",
         )
 
 
@@ -502,17 +519,20 @@ def _check_task_definition(configuration: Configuration, origin: Origin) -> None
     if (size := sum(sizes.values())) > _TASK_DEFINITION_BYTES:
         origin.refuse(
             max(sizes, key=sizes.__getitem__),
-            f"is too long: variables and commands have {size:,} bytes, and a task definition may "
-            f"have {_TASK_DEFINITION_BYTES:,}; put long texts into the image or a secret",
+            f"is too long. Environment variables and commands total {size:,} bytes, but a task "
+            f"definition is limited to {_TASK_DEFINITION_BYTES:,}. Move long values into the "
+            "image or a secret",
         )
     if (count := len(service.secrets)) > _MOST_SECRETS:
-        origin.refuse("service.secrets", f"may have {_MOST_SECRETS} entries, not {count:,}")
+        origin.refuse(
+            "service.secrets", f"can have at most {_MOST_SECRETS} entries, but has {count:,}"
+        )
     owners: dict[str, str] = {}
     for variable, secret in service.secrets.items():
         if (other := owners.setdefault(secret, variable)) != variable:
             origin.refuse(
                 f"service.secrets.{variable}",
-                f'must differ from {other}: both would generate the secret "{secret}"',
+                f'must differ from {other}, because both would generate the secret "{secret}"',
             )
 
 
@@ -520,25 +540,31 @@ def _check_names(configuration: Configuration, origin: Origin) -> None:
     if configuration.creates_load_balancer and configuration.names.balancer.startswith("internal-"):
         origin.refuse(
             "service.name",
-            'must not begin with "internal-": it names the load balancer too, and AWS reserves '
-            "that prefix; choose another name, and keep the ECS service's with names.service",
+            'cannot start with "internal-", because it is also used in the load balancer\'s '
+            "name, where AWS reserves that prefix. Choose another name. To keep the ECS service's "
+            "name, set names.service",
         )
     repository = configuration.names.repository
     if found := _IN_ECR.fullmatch(repository):
         origin.refuse(
             "names.repository",
-            f'must be the name alone, "{found[1] or configuration.service.name}", without the '
-            "registry's host; for a repository of another account or region, use images.allow",
+            f'must be just the repository name ("{found[1] or configuration.service.name}"), '
+            "without the registry hostname. For a repository in another account or region, use "
+            "images.allow",
         )
     if not 2 <= len(repository) <= 256:
-        origin.refuse("names.repository", f"must have 2 to 256 characters, not {len(repository)}")
+        origin.refuse(
+            "names.repository", f"must be 2 to 256 characters long, not {len(repository)}"
+        )
 
 
 def _check_vpc_range(configuration: Configuration, origin: Origin) -> None:
     wanted = configuration.environment.vpc_range
     if configuration.adopt.vpc and wanted != Environment().vpc_range:
-        origin.refuse("environment.vpc_range", "has no effect with adopt.vpc; leave it out")
+        origin.refuse("environment.vpc_range", "has no effect with adopt.vpc. Remove the key")
     try:
         ipaddress.IPv4Network(wanted)
     except ValueError as error:
-        origin.refuse("environment.vpc_range", f"must be a range such as 10.1.0.0/16: {error}")
+        origin.refuse(
+            "environment.vpc_range", f"must be a CIDR block such as 10.1.0.0/16 ({error})"
+        )

@@ -194,7 +194,7 @@ class Settings:
                 if one.default is not MISSING:
                     continue
                 raise InvalidConfiguration(
-                    f"the environment variable {name} is missing; deploy the stack again"
+                    f"the environment variable {name} is missing. Redeploy the stack"
                 )
             try:
                 values[one.name] = _read(one.name, _type_of(one, values), environment[name])
@@ -243,8 +243,8 @@ def _read(name: str, kind: Any, text: str) -> Any:
     }.get(name)
     if allowed is not None and text not in allowed:
         raise ValueError(
-            f"{text!r} is not known; allowed: {', '.join(allowed)}. "
-            "Correct it in quorumshift.toml and deploy the stack"
+            f"unknown value {text!r} (valid values: {', '.join(allowed)}). Fix it in "
+            "quorumshift.toml and redeploy the stack"
         )
     if kind in (str, int):
         return kind(text)

@@ -35,11 +35,13 @@ def check_tags(configuration: Configuration, origin: Origin) -> None:
     if len(tags) > _MOST:
         origin.refuse(
             "environment.tags",
-            f"gives a stack {len(tags)} tags with ours, and AWS takes {_MOST}; remove some",
+            f"would put {len(tags)} tags on a stack, including quorumshift's own, but AWS allows "
+            f"only {_MOST}. Remove some tags",
         )
     for key in tags:
         if other := other_spelling(key, tags):
             origin.refuse(
                 "environment.tags",
-                f"has {key} and {other}, which IAM takes for the same key; remove one",
+                f"contains both {key} and {other}, but IAM tag keys are case-insensitive. Remove "
+                "one of them",
             )

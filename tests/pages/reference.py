@@ -39,29 +39,8 @@ from tests.sample import EVERY_SPEC, FUNCTIONS_OF
 _MARK = "<!-- Written by make golden, from tests/pages/reference.py. -->"
 _COMMON_OPTIONS = ("--output", "--config", "--guard", "--region", "--profile", "--debug")
 _COMMON_CODES = re.compile(r"; (1 the command failed|2 bad usage|130 interrupted)(?=[;.])")
-_CHARACTERS_OF_A_NAME = re.compile(r"up to (100|255) of A-Z")
+_CHARACTERS_OF_A_NAME = re.compile(r"up to (100|255) characters from A-Z")
 """Of a name in AWS. The error states them to the few who exceed them."""
-_ALLOWED_WORDING = {
-    " of a-z, 0-9 and -, a letter first": " characters from a-z, 0-9 and -, starting with a letter",
-    " of A-Z": " characters from A-Z",
-    "with its query if it has one": "with an optional query string",
-    "a word of the command, which no shell reads": "one argument per item, with no shell expansion",
-    " (without removal the old votes would stay for ever)": "",
-    "host names with commas between them": "comma-separated hostnames",
-    "small letters": "lowercase",
-    "a text without": "a string without",
-    "outer slashes": "leading or trailing slashes",
-    "a strategy of ECS": "an ECS strategy",
-    "for all below, with the registry's host written out": "as a wildcard, including the hostname",
-    "signs, but": "symbols, except",
-    "a range, as": "a range such as",
-    "its DNS name": "a DNS name",
-    "one of its listeners": "a listener on `load_balancer`",
-    "and #key for one key of its JSON": "optionally followed by #key to select a JSON field",
-    "the bare name of a service of names.cluster": "an ECS service name, not an ARN",
-    "managed, static": "managed or static",
-}
-"""Rewords phrases of ``KeyRule.allowed``, which is written for error messages, for the page."""
 _READS = re.compile(r"\w[\w-]*:(BatchGet|Describe|Get|List)")
 
 
@@ -126,25 +105,31 @@ def commands() -> str:
                 shared.append(f"[`{typed.split()[0].rstrip(',')}`](#{home[option]})")
         if has_common:
             shared.append("[common options](#common-options)")
-        also = f"{'Also' if own else 'Takes'} {', '.join(shared)}." if shared else ""
+        also = f"{'Other options' if own else 'Options'}: {', '.join(shared)}." if shared else ""
         # The paragraphs before the last list the rehearsal's faults, which only --help shows.
         codes = _markdown((command.epilog or "").rpartition("\n\n")[2])
         codes = _COMMON_CODES.sub("", codes)
         first = exits.setdefault(codes, name)
-        codes = codes[:1].upper() + codes[1:] if first == name else f"Exit codes as for `{first}`."
+        codes = (
+            codes[:1].upper() + codes[1:]
+            if first == name
+            else f"The exit codes are the same as for `{first}`."
+        )
         parts += [f"## {name}", _markdown(command.description or ""), "\n".join(own)]
         parts.append(f"{also} {codes}".strip())
     endings = itertools.groupby(sorted(ExecutionResult, key=code_of), code_of)
     return _page(
         "Commands",
-        "Progress goes to standard error, the result to standard output. `AWS_ENDPOINT_URL` "
-        "counts as for AWS's tools. An option links to the first command that has it. "
-        "[Operations](operations.md) shows the commands at work.",
-        "`quorumshift --version` prints the version. `--output json` prints one document, which "
-        "[`schema`](#schema) describes. A command that breaks prints none, so test its exit code "
-        "first.",
-        "A command exits with 1 if it breaks, 2 after bad usage, and 130 if it is interrupted. Its "
-        "section has the other codes. The `ending` in a deployment's JSON decides the exit code:",
+        "This page lists every command and its options. For examples, see "
+        "[Operations](operations.md). An option that several commands share is described once, "
+        "and linked from the other commands. To print the version, run `quorumshift --version`.",
+        "Commands write progress to standard error and results to standard output. Like the AWS "
+        "CLI, they respect `AWS_ENDPOINT_URL`. With `--output json`, a command prints a single "
+        "JSON document, whose format you can look up with [`schema`](#schema). If the command "
+        "itself fails, it prints no JSON, so check the exit code before you parse the output.",
+        "Every command exits with 1 if it fails with an error, 2 for invalid usage, and 130 if "
+        "it's interrupted. Other exit codes are listed under each command. For a deployment, the "
+        "exit code corresponds to the `ending` field in the JSON output:",
         "\n".join(f"- {code:d}: {_codes(same)}" for code, same in endings),
         "## Common options",
         "\n".join(f"- `{typed}`: {does}" for typed, does in common),
@@ -181,9 +166,7 @@ def _allowed(rule: KeyRule) -> str:
     if _CHARACTERS_OF_A_NAME.match(rule.allowed or ""):
         return ""
     if rule.allowed:
-        text = re.sub(r"[,;] or empty$| as AWS writes it| in Secrets Manager", "", rule.allowed)
-        for phrase, replacement in _ALLOWED_WORDING.items():
-            text = text.replace(phrase, replacement)
+        text = re.sub(r"[,;] or empty$| in Secrets Manager", "", rule.allowed)
         return _markdown(text)
     if rule.most is None or rule == KeyRule(**PORT):
         return ""

@@ -93,12 +93,20 @@ def _run(options: argparse.Namespace) -> int:
 
     target = Path(options.config)
     if options.from_service and options.server not in (None, *presets.names()):
-        raise InvalidRequest("--server describes a new service; leave --from-service out")
+        raise InvalidRequest(
+            "a built-in --server is for new services, and cannot be combined with --from-service. "
+            "Remove one of the two options"
+        )
     if options.engine and not options.server:
-        raise InvalidRequest("--engine needs --server; otherwise set deployment.engine in the file")
+        raise InvalidRequest(
+            "--engine requires --server. Alternatively, set deployment.engine in the configuration "
+            "file"
+        )
     if options.observe and not options.from_service:
-        raise InvalidRequest("--observe needs --from-service: it is for a cluster that runs")
-    starter.refuse_existing(target, "name another file with --config")
+        raise InvalidRequest(
+            "--observe requires --from-service, because only a running cluster can be observed"
+        )
+    starter.refuse_existing(target, "use --config to choose a different file")
     name, left = short_name(options.name or Path.cwd().name), ()
     preset = options.server or ""
     which = "" if target == default_configuration() else f" --config {target}"
@@ -110,21 +118,21 @@ def _run(options: argparse.Namespace) -> int:
         then = f"run `quorumshift rehearse{which}`"
         if options.server in presets.names():
             left = presets.caveats(options.server)
-            then = f"settle each TO DO in it, then run `quorumshift doctor{which}`"
+            then = f"resolve the TO DO comments in the file, then run `quorumshift doctor{which}`"
     else:
         text, left, preset = (
             _from_service(options) if options.from_service else (draft(name), (), "")
         )
         files = {target: page(text).encode()}
-        first = "" if options.from_service else "describe your service there, then "
+        first = "" if options.from_service else "edit the file for your service, then "
         doctor = command_line("doctor", options, with_file=True)
-        then = f"{'settle each to do, then ' if left else first}run `{doctor}`"
+        then = f"{'resolve the to-do items above, then ' if left else first}run `{doctor}`"
     starter.create(files)
     for sentence in (*left, *(_unreadable(target, left) if options.from_service else ())):
         tell(f"to do: {sentence}")
     if limits := limits_of_preset(preset):
         tell(f"note: {limits}")
-    put_text(f"written to {and_list([str(file) for file in files])}; next: {then}")
+    put_text(f"Created {and_list([str(file) for file in files])}\nNext: {then}")
     return ExitCode.DEPLOYED
 
 
@@ -147,11 +155,13 @@ def _named_services(given: list[str]) -> tuple[str | None, str, list[str]]:
     for word in re.findall(r"[^,\s]+", ",".join(given)) or given:
         found = _SERVICE.fullmatch(word if "/" in word else f"{cluster}/{word}")
         if not found:
-            raise InvalidRequest(f"{word!r} is not CLUSTER/SERVICE, as in my-cluster/my-service")
+            raise InvalidRequest(
+                f"invalid service {word!r}. Use CLUSTER/SERVICE, for example my-cluster/my-service"
+            )
         if services and (found[2] != cluster or len({region, found[1]} - {None}) > 1):
             raise InvalidRequest(
-                f"{word} is not in the cluster of {cluster}/{services[0]}; all nodes must run in "
-                "one ECS cluster. Nothing was written"
+                f"{word} and {cluster}/{services[0]} are in different ECS clusters, but all nodes "
+                "must run in the same one. Nothing was written"
             )
         region, cluster = region or found[1], found[2]
         services.append(found[3])
@@ -175,5 +185,7 @@ def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...], st
     seen = replace(seen, chosen=options.server or "", observe_only=options.observe)
     refuse_unsupported(seen)
     if options.observe and not seen.rolls:
-        raise InvalidRequest(f"--observe is for rolling deployments, and {services[0]} has none")
+        raise InvalidRequest(
+            f"--observe requires rolling deployments, which {services[0]} does not use"
+        )
     return draft_of(seen), to_do(seen), seen.preset

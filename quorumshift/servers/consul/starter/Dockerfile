@@ -1,4 +1,4 @@
-# The unmodified Consul. To upgrade, raise this version by at most two releases at a time.
+# The official Consul image. Upgrade by at most two releases at a time.
 FROM hashicorp/consul:1.22.7
 COPY --chmod=755 start-server /usr/local/bin/
 

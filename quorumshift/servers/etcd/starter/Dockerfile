@@ -1,4 +1,4 @@
-# The unmodified etcd, started by quorumshift's launcher. To upgrade etcd, change this version.
+# Unmodified etcd, started by quorumshift's launcher. To upgrade, change this tag.
 FROM gcr.io/etcd-development/etcd:v3.5.35 AS etcd
 
 # The launcher needs Python 3.11 or later, and openssl for TLS.

@@ -1,4 +1,4 @@
-# The unmodified nats-server. To upgrade, raise this version by one minor release at a time.
+# The official NATS image. Upgrade by one minor release at a time.
 FROM public.ecr.aws/docker/library/nats:2.15.1-alpine
 COPY --chmod=755 start-server /usr/local/bin/
 

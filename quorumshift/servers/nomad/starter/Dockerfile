@@ -1,4 +1,4 @@
-# The unmodified Nomad. To upgrade, raise this version by at most two releases at a time.
+# The official Nomad image. Upgrade by at most two releases at a time.
 FROM hashicorp/nomad:1.11.3
 COPY --chmod=755 start-server /usr/local/bin/
 

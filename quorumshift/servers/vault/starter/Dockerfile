@@ -1,8 +1,9 @@
-# The unmodified Vault. To upgrade it, change this version; `quorumshift manual vault` says how to deploy that.
+# The official Vault image. To upgrade, change this tag and follow `quorumshift manual vault`.
 FROM hashicorp/vault:2.0.1
 
 USER root
-# A copy has no file capability. With IPC_LOCK, which Fargate cannot give, Vault would not start.
+# Copying the binary drops its IPC_LOCK file capability. Fargate can't grant that capability, so the
+# original binary wouldn't start.
 RUN cp /bin/vault /usr/local/bin/vault
 COPY --chmod=755 vault-task.sh /usr/local/bin/vault-task
 

@@ -1,15 +1,15 @@
 #!/bin/sh
-# Starts Vault at the task's own address, or checks its health. The node waits to be joined: it has
-# no retry_join, and no node_id, so that every task is a new member.
+# Starts Vault on this task's IP address, or runs the health check. retry_join and node_id are left
+# unset, so every task is a new member that waits for quorumshift to join it to the cluster.
 #
-# VAULT_LOCAL_CONFIG: more configuration, in HCL.
-# VAULT_TLS_CERTIFICATE, VAULT_TLS_KEY: PEM, from secrets; with them Vault speaks TLS.
+# VAULT_LOCAL_CONFIG: additional configuration, in HCL.
+# VAULT_TLS_CERTIFICATE, VAULT_TLS_KEY: pass both as secrets, in PEM format, to enable TLS.
 set -eu
 umask 077
 
 if [ "${1:-}" = health ]; then
-    # It passes without a quorum, and while Vault is sealed or waits: a stopped task loses its data.
-    # It fails once the member is removed, because that task can never vote again.
+    # Pass even if Vault is sealed, waiting to join or without a quorum, because a task that ECS
+    # stops loses its data. Fail once the member is removed, because it can never vote again.
     codes='standbyok=true&sealedcode=200&uninitcode=200&haunhealthycode=200'
     exec wget -q -O /dev/null -T 4 --no-check-certificate "$(cat url)/v1/sys/health?$codes"
 fi
@@ -47,7 +47,7 @@ storage "raft" {
   autopilot_reconcile_interval = "2s"
 }
 
-# The key is in VAULT_AWSKMS_SEAL_KEY_ID.
+# Vault reads the KMS key ID from VAULT_AWSKMS_SEAL_KEY_ID.
 seal "awskms" {}
 
 ${VAULT_LOCAL_CONFIG:-}
