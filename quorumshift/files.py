@@ -69,7 +69,7 @@ def read_bytes(file: Path | str) -> bytes:
             with open(file, "rb") as opened:
                 content = opened.read(MOST_BYTES + 1)
     except FileNotFoundError:
-        raise NoSuchFile(file, "there is no such file") from None
+        raise NoSuchFile(file, "no such file") from None
     except (OSError, ValueError) as error:
         why = getattr(error, "strerror", None) or error
         raise BadFile(file, f"cannot be read: {why}") from None
@@ -103,20 +103,20 @@ def parse_json(text: str, file: Path | str) -> Any:
         raise BadFile(file, f"not valid JSON: {word} is not a number")
 
     if not text.strip():
-        raise BadFile(file, "is empty, and should hold JSON")
+        raise BadFile(file, "is empty; expected JSON")
     try:
         return json.loads(text, parse_constant=no_number)
     except json.JSONDecodeError as error:
         before, rest = text[: error.pos].rstrip(), text[error.pos :]
         why = error.msg.removesuffix(" at").removesuffix(" starting")
         if rest.startswith(("//", "/*", "#")):
-            why = "JSON has no comments; remove this one"
+            why = "comments are not allowed"
         elif rest.startswith("```"):
             why = "remove this line of Markdown"
         elif before.endswith(",") and rest.startswith(("}", "]")):
-            why = "JSON allows no comma before a closing bracket; remove it"
+            why = "trailing commas are not allowed"
         elif not rest.strip():
-            why = "it ends too early; was it cut off?"
+            why = "unexpected end of input; the file may be truncated"
         raise BadFile(file, f"not valid JSON: {why} (column {error.colno})", error.lineno) from None
     except ValueError:
         raise BadFile(file, "has a number with too many digits") from None
@@ -148,12 +148,12 @@ def decode(content: bytes, file: Path | str) -> str:
     try:
         text = content.decode(encoding, "surrogateescape" if "8" in encoding else "strict")
     except UnicodeDecodeError:
-        begins = f"begins like {encoding[:6].upper()}, but is cut off or goes on otherwise"
+        begins = f"looks like {encoding[:6].upper()}, but is truncated or mixes encodings"
         raise BadFile(file, f"{begins}; save it as UTF-8") from None
     text = text.lstrip("\ufeff").rstrip("\x1a")  # Ctrl-Z: `copy` of Windows appends it
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     if "\0" in text:  # `>>` of Windows PowerShell appends UTF-16 to any file
-        mixed = "has zero bytes: it is not text, or partly UTF-16; save it as UTF-8"
+        mixed = "contains NUL bytes, so it is binary or partly UTF-16; save it as UTF-8"
         raise BadFile(file, mixed, _line(text, text.index("\0")))
     return text
 
@@ -179,7 +179,7 @@ def _tidied(text: str, quoted: re.Pattern[str], file: Path | str) -> str:
 
 def _refuse_undecoded(text: str, file: Path | str) -> None:
     if found := _UNDECODED.search(text):
-        problem = "is not UTF-8, perhaps Windows-1252 or Latin-1; save it as UTF-8"
+        problem = "is not valid UTF-8 (it may be Windows-1252 or Latin-1); save it as UTF-8"
         raise BadFile(file, problem, _line(text, found.start()))
 
 
@@ -189,7 +189,7 @@ def _check_syntax(bare: str, file: Path | str) -> None:
     if found := re.search("[\u00ab\u00bb\u2010-\u2015\u2018-\u201f\u2212]", bare):
         name = unicodedata.name(found[0]).lower()
         plain = '"' if "quotation" in name else "-"
-        problem = f"has a typographic {found[0]} ({name}); type a plain {plain} instead"
+        problem = f"contains a typographic {found[0]} ({name}); replace it with a plain {plain}"
         raise BadFile(file, problem, _line(bare, found.start()))
     levels = dots = 0
     for sign in re.finditer(r"[][{}.,=\n]", bare):
@@ -218,21 +218,21 @@ def _toml_advice(line: str, error: str) -> str:
     if line.startswith("```"):
         return "; remove this line of Markdown"
     if line.startswith(("//", ";")):
-        return "; a comment begins with #"
+        return "; comments must start with #"
     if "overwrite" in error or "twice" in error:
-        return "; this key or table is there twice"
+        return "; this key or table is defined twice"
     if "\\" in value:
-        return "; put a text with backslashes between 'single quotes', or write a path with /"
+        return "; use 'single quotes' for strings that contain backslashes, or use / in paths"
     if re.search("[\u2018-\u201f]", value):
         return '; replace the typographic quotation mark with a plain "'
     if re.match(r"(True|False|TRUE|FALSE)\b", value):
-        return "; write true or false in small letters"
+        return "; true and false must be lowercase"
     if re.match(r"\d+[, ]\d+\s*(#|$)", value):
-        return "; write a number without separators, and with a point before its decimals"
+        return "; write numbers without thousands separators, and use . as the decimal point"
     if re.match(r"[\w/]", value):
-        return '; a text needs "quotes", and a number has no unit and no leading zero'
+        return '; strings need "quotes", and numbers cannot have units or leading zeros'
     if re.match(r"[\w.-]+\s*:", line):
-        return "; write key = value"
+        return "; expected key = value"
     return ""
 
 
@@ -253,16 +253,16 @@ def read_certificates(file: Path) -> str:
     found, begun = [], None
     for border in _BORDER.finditer(text):
         if (border[1] == "BEGIN") == bool(begun):
-            raise _refusal(file, begun or border, f"a certificate is cut off; {_AGAIN}")
+            raise _refusal(file, begun or border, f"a certificate is truncated; {_AGAIN}")
         if begun:
             found.append(_pem(file, begun, text[begun.end() : border.start()]))
         begun = None if begun else border
     if begun:
-        raise _refusal(file, begun, f"a certificate is cut off; {_AGAIN}")
+        raise _refusal(file, begun, f"a certificate is truncated; {_AGAIN}")
     if not found:
-        raise BadFile(file, "contains no certificate in PEM")
+        raise BadFile(file, "contains no PEM certificate")
     if cut := re.search(r"^[ \t]*-----B[A-Z ]*-{0,4}\s*\Z", text, re.M):
-        raise _refusal(file, cut, f"a certificate is cut off; {_AGAIN}")
+        raise _refusal(file, cut, f"a certificate is truncated; {_AGAIN}")
     return "".join(found)
 
 
@@ -275,7 +275,7 @@ def _pem(file: Path, begun: re.Match[str], body: str) -> str:
     label = begun[2]
     # OpenSSL's own form has its trust settings behind the certificate.
     if not der or not (label.startswith("TRUSTED") or _is_certificate(der)):
-        raise _refusal(file, begun, f"a certificate is damaged, or lacks lines; {_AGAIN}")
+        raise _refusal(file, begun, f"a certificate is corrupt or incomplete; {_AGAIN}")
     return f"-----BEGIN {label}-----\n{textwrap.fill(letters, 64)}\n-----END {label}-----\n"
 
 

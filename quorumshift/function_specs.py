@@ -303,13 +303,13 @@ _HOOKS = tuple(
         FunctionSpec(
             "BeforeInstall",
             (*READ_TASKS, *LOCK_TASKS, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
-            "Checks the Raft cluster and locks a quorum of its votes",
+            "Checks the Raft cluster's health and locks a quorum of voters",
             reaches_nodes=True,
         ),
         FunctionSpec(
             "AfterInstall",
             (*READ_TASKS, *LOCK_TASKS, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
-            "Checks that every green task runs, is healthy and has no vote",
+            "Checks that every green task is running, healthy and not yet a voter",
             reaches_nodes=True,
         ),
         FunctionSpec(
@@ -322,7 +322,7 @@ _HOOKS = tuple(
                 *_READ_EVIDENCE,
                 *_NOTIFY,
             ),
-            "Sends real requests through the test listener, and may wait for an approval",
+            "Sends requests through the test listener, and waits for approval if required",
             reaches_nodes=True,
         ),
         FunctionSpec(
@@ -334,13 +334,13 @@ _HOOKS = tuple(
                 "ecr:BatchGetImage",
                 "ecr:DescribeImages",
             ),
-            "Checks the Raft cluster, and that green runs the revision that was asked for",
+            "Checks the Raft cluster's health and verifies that green runs the requested revision",
             reaches_nodes=True,
         ),
         FunctionSpec(
             "AfterAllowTraffic",
             (Need.READ_DEPLOYMENT, *_ANSWER_HOOK, *_START_HANDOVER, *_READ_EVIDENCE, *_NOTIFY),
-            "Starts the handover, which completes this hook, or waits for an approval",
+            "Starts the handover that completes this hook, or waits for approval if required",
         ),
     )
 )
@@ -355,7 +355,7 @@ _WATCHDOG = FunctionSpec(
         *_NOTIFY,
         *_MEASURE_TRAFFIC,
     ),
-    "Resumes an execution that was stopped, or cleans up after it; answers for a hook that died",
+    "Resumes or cleans up stopped executions, and reports failure for crashed hooks",
     reaches_nodes=True,
     timeout_seconds=LONGEST_SECONDS,
     reserved=_RESERVED,
@@ -371,7 +371,7 @@ _RECONCILE = FunctionSpec(
         READ_INSTANCES,
         *WRITE_EVIDENCE,
     ),
-    "Moves votes to where the tasks are, between deployments",
+    "Keeps the Raft voters in sync with the running tasks between deployments",
     reaches_nodes=True,
     timeout_seconds=LONGEST_SECONDS,
 )
@@ -389,14 +389,14 @@ _KEEP = FunctionSpec(
         "ecs:StopTask",
         "states:ListExecutions",
     ),
-    "Periodically reconciles locks, votes, scaling, and deployments without an execution",
+    "Periodically reconciles locks, voters, auto scaling and orphaned deployments",
     reaches_nodes=True,
     timeout_seconds=290,  # less than the time between two calls
 )
 _RECOVER = FunctionSpec(
     RECOVER,
     (*READ_TASKS, Need.LIST_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
-    "Plans the recovery of a lost quorum, and runs it after the operator has confirmed twice",
+    "Plans recovery from quorum loss, and runs the plan after the operator confirms twice",
     reaches_nodes=True,
     timeout_seconds=LONGEST_SECONDS,
     memory=_SNAPSHOT_MEMORY,
@@ -405,7 +405,7 @@ _RECOVER = FunctionSpec(
 _WAKE = FunctionSpec(
     WAKE,
     ("sqs:ReceiveMessage", "states:SendTaskSuccess"),
-    "Triggers a poll of the deployment when a hook has completed or the deployment has ended",
+    "Triggers a deployment poll when a hook or the deployment finishes",
 )
 
 SPECS = tuple(
@@ -433,7 +433,7 @@ SLACK_SPEC = FunctionSpec(
     # It runs outside the VPC, because it must reach the internet. Its secret is not the one that
     # READ_SECRET is for, so infra/deployment/functions.py grants it.
     SLACK,
-    description="Posts each message of the topic to a Slack channel",
+    description="Forwards SNS notifications to a Slack channel",
     timeout_seconds=80,
 )
 """Only for a service whose configuration names a webhook."""

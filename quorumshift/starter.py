@@ -37,7 +37,7 @@ def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
     that has a configuration. Raises ``InvalidRequest`` if the server kind has none for it."""
     if server in presets.names():
         if engine and not registry.engine(engine).reader_class():
-            raise InvalidRequest(f"{server} is deployed one node at a time; leave --engine out")
+            raise InvalidRequest(f"{server} supports only rolling deployments; omit --engine")
         return {CONFIGURATION: with_team_tables(presets.whole_file(server, name)).encode()}
     folder, default = _folder(server), next(iter(registry.ENGINES))
     named = {one: CONFIGURATION if one == default else f"{one}.toml" for one in registry.ENGINES}
@@ -45,8 +45,8 @@ def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
     configuration = known.get(engine or next(iter(known)))
     if configuration is None:
         raise InvalidRequest(
-            f"--server {server} has no file for --engine {engine}, only for {' and '.join(known)}; "
-            "leave --engine out"
+            f"--server {server} has no template for --engine {engine} (available: "
+            f"{' and '.join(known)}); omit --engine"
         )
     text = re.sub(r"\bNAME\b", name, configuration.read_text(encoding="utf-8"))
     others = (one for one in sorted(folder.iterdir()) if one.is_file() and one.suffix != ".toml")
@@ -95,13 +95,13 @@ def _library(name: str) -> dict[str, bytes]:
 def refuse_existing(file: Path, advice: str) -> None:
     """Raise ``InvalidRequest`` if there is such a file."""
     if os.path.lexists(file):
-        raise InvalidRequest(f"{file} exists and is not overwritten; {advice}")
+        raise InvalidRequest(f"{file} already exists and was not overwritten; {advice}")
 
 
 def create(contents: Mapping[Path, bytes]) -> None:
     """Write all files, or none. Raises ``InvalidRequest``."""
     for file in contents:
-        refuse_existing(file, "move it away, or use an empty folder")
+        refuse_existing(file, "move the file, or use an empty directory")
     written: list[Path] = []
     for file, content in contents.items():
         try:
@@ -111,4 +111,4 @@ def create(contents: Mapping[Path, bytes]) -> None:
         except OSError as error:
             for each in written:
                 each.unlink()
-            raise InvalidRequest(f"{file} cannot be written: {error.strerror}") from None
+            raise InvalidRequest(f"cannot write {file}: {error.strerror}") from None

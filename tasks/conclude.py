@@ -34,11 +34,13 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     else:
         error = "HandedBack" if done else "HandoverBlocked"
         reasons = [plan.turned, "" if done else plan.reason]
-        reason = "; ".join(filter(None, reasons)) or plan.reason or "it was asked for"
+        reason = (
+            "; ".join(filter(None, reasons)) or plan.reason or "a reverse handover was requested"
+        )
     asked = HandoverInput.read(event)
     invocation = HookInvocation(asked.deployment, asked.hook)
     if awaits_answer(asked):
-        where = "the votes are with blue" if done else "the votes were not handed back"
+        where = "the blue tasks are the voters" if done else "the votes were not moved back to blue"
         seen = {"goal": plan.goal, "plan": plan.reason or None}
         because = plan.turned.startswith(WAS_STOPPED)
         check = HookResult(HANDOVER_STAGE, False, f"{reason} ({where})", seen, consequence=because)

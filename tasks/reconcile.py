@@ -22,7 +22,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     w = wiring()
     if event.get("source") == HEALTH:  # the periodic reconciler acts on it
         patience(context).call(lambda: w.maintainer.remember(event))
-        return {"started": "", "reason": "A notice of AWS Health has come."}
+        return {"started": "", "reason": "Received an AWS Health event."}
     reconciling = Reconciler(w.handover, w.handovers, w.dialect, w.policy, w.bootstrapper)
     found = patience(context).call(reconciling.reconcile)
     if found.alarming:

@@ -36,10 +36,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     except Exception as error:  # noqa: BLE001 # it becomes the reason in the stack's events
         said = one_line(str(error))[:500]
         failure = (
-            f"The installation could not be checked: {said}. Try it again."
+            f"Could not verify the installation: {said}. Try again."
             if given.keys() & {"Observer", "Migrator", "Observes"}
-            else f"The vote locks were not released: {said}. Delete the stack again. If you retain "
-            "this resource instead, they expire after raft.lock_minutes."
+            else f"Could not unlock the tasks: {said}. Try deleting the stack again. If you retain "
+            "this resource instead, the locks expire after raft.lock_minutes."
         )
     if failure:
         logger.error(failure)
@@ -62,7 +62,10 @@ def _check(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
     why = one_line(
         why_unreached(lambdas, given["Observer"], w.clock, int(given["Seconds"]), nodes=nodes)
     )
-    return why and f"{why}. `quorumshift doctor` names the fix. Then create the stack again."
+    return (
+        why
+        and f"{why}. Run `quorumshift doctor` to see how to fix this, then create the stack again."
+    )
 
 
 def _migrate(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
@@ -75,7 +78,7 @@ def _migrate(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
     first = custom_resource.is_being_created(w.client("cloudformation"), event["StackId"])
     seconds = int(given["Seconds"])
     why = one_line(why_not_migrated(lambdas, given["Migrator"], w.clock, seconds, first=first))
-    return why and f"{why}. Then install again."
+    return why and f"{why}. After fixing this, install again."
 
 
 def _why_still_locked(event: Mapping[str, Any]) -> str:
@@ -90,8 +93,8 @@ def _why_still_locked(event: Mapping[str, Any]) -> str:
     if not any(w.protection.ending_within(name, math.inf) for name in w.settings.ecs_services):
         return ""
     return (
-        "Tasks are still locked, and a guard that only observes could not release them. While no "
-        "deployment is under way, run `quorumshift unlock --all`. Then update the stack again."
+        "Some tasks are still locked, and the guard cannot unlock them in observe-only mode. Run "
+        "`quorumshift unlock --all` when no deployment is in progress, then update the stack again."
     )
 
 

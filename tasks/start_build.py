@@ -16,6 +16,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     state = DeployState.read(event)
     request = state.request
     if request.source is None:
-        raise InvalidRequest("source: missing; StartBuild is for requests that name a commit")
+        raise InvalidRequest("source: missing; StartBuild requires a commit to build")
     mark = build_mark(state.execution.id)
     return {"id": wiring().builds.start(request.source, mark), "waited": 0}

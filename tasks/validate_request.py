@@ -50,11 +50,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         frozen = ""
     if frozen and request.when_busy != SKIP:
         raise DeploymentsFrozen(
-            f"{frozen}. Wait until then, or give a reason with --override-freeze (overrideFreeze "
-            "in a request). A rollback is allowed at any time"
+            f"{frozen}. Wait for the freeze to end, or pass --override-freeze with a reason "
+            "(overrideFreeze in a request). Rollbacks are always allowed"
         )
     other = w.deployments.active() if request.when_busy == SKIP else None
-    skipped = frozen or (f"deployment {other} was under way" if other else "")
+    skipped = frozen or (f"deployment {other} was in progress" if other else "")
     deadline = settings.deadline_minutes * 60
     build = BUILD_DEADLINE_SECONDS if request.source else 0
     room = ROOM_SECONDS if request.when_busy == REPLACE else 0

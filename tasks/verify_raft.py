@@ -27,14 +27,14 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     w = wiring()
     seen = w.observer.wait_until_whole(None, w.observer.compare)
     try:
-        result = dict(to_json(require_healthy(seen, "the Raft check failed").verdict))
+        result = dict(to_json(require_healthy(seen, "the Raft health check failed").verdict))
     except (ClusterUnsafe, ClusterUnsettled) as error:
         other = w.deployments.active()
         if other is None:
             raise
         raise DeploymentActive(
-            f"deployment {other} is running and moves the votes: {str(error).rstrip('.')}. Wait "
-            "until it has ended, or stop it, then deploy again"
+            f"deployment {other} is in progress and is changing the voters: "
+            f"{str(error).rstrip('.')}. Wait for it to finish or stop it, then deploy again"
         ) from error
     request = DeployState.read(event).known_request
     # The guard keeps its own list, in the deployment's record.

@@ -38,8 +38,8 @@ def main(arguments: list[str] | None = None) -> int:
             differ.append(file.name)
     if differ:
         print(
-            f"{', '.join(differ)} differ from workflows/*.py; run `make golden` and read the "
-            "difference before it is committed",
+            f"Out of date with workflows/*.py: {', '.join(differ)}. Run `make golden` and review "
+            "the diff before you commit",
             file=sys.stderr,
         )
     return 1 if differ else 0

@@ -19,26 +19,24 @@ TIMEOUT_SECONDS = 12 * 24 * 3600
 roll back. The deadline that operators configure is checked at each poll."""
 
 _COMMENT = (
-    "Deploys one revision of the service, blue/green, without ever costing its Raft cluster the "
-    "quorum: new tasks (green) start beside the tasks that serve (blue), get the traffic, then "
-    "the votes, and only then blue ends. Whatever goes wrong before that is rolled back. Start it "
-    'with {}, which deploys the current revision again, or with a request, such as {"image": '
-    '"v2", "description": "why"}. What to deploy, at most one of: image (a tag or a digest); '
-    'source ({"repository": "owner/name", "commit": "0a1b2c3"}, which is built first); '
-    "taskDefinition (current, previous, family:revision or an ARN; the last two also with image). "
-    "How: asServed (true: the digest that the revision served, even if its tag has moved); "
-    "deploymentConfig (the CodeDeploy configuration, or the strategy of ECS, that moves the "
-    "traffic); whenBusy (while another deployment is in progress: fail; skip, which ends quietly; "
-    "or replace, which stops that one first); ignoreFiringAlarms (true: ignore the alarms that "
-    "are already firing, to deploy a fix); ignoreAlarms (true: no alarm stops it; to go back "
-    "to a revision that served); skipSnapshot (true: the data are not saved first; also only to "
-    "go back); skipBake (true: a rolling deployment goes back without a bake); "
-    "everyNode (only matters with a service for each node); "
-    "irreversible (true: the old version cannot read what the new one stores); approval "
-    "(true: the operator must approve it; or a list: before-traffic, before-handover); "
-    "overrideFreeze (why it cannot wait for the end of a freeze). For the operator: description, "
-    "initiator (who asks for it). To end a deployment, run `quorumshift stop`, or stop it in the "
-    "console with rollback. This execution then follows the rollback."
+    "Runs a blue/green deployment without losing Raft quorum. New (green) tasks start next to the "
+    "old (blue) ones and take over the traffic, then the votes, before blue stops. Any failure "
+    "before then triggers a rollback. Start an execution with {} to redeploy the current revision, "
+    'or with a request such as {"image": "v2", "description": "why"}. Choose what to deploy with '
+    'at most one of: image (a tag or digest); source ({"repository": "owner/name", "commit": '
+    '"0a1b2c3"}, which is built first); taskDefinition (current, previous, family:revision or an '
+    "ARN; the last two can be combined with image). Options: asServed (true: use the digest that "
+    "the revision originally ran, even if its tag has moved); deploymentConfig (the CodeDeploy "
+    "configuration or ECS strategy for shifting traffic); whenBusy (if another deployment is in "
+    "progress: fail, skip this one, or replace the other one); ignoreFiringAlarms (true: ignore "
+    "alarms that are already firing, to deploy a fix); ignoreAlarms (true: ignore all alarms; "
+    "rollbacks only); skipSnapshot (true: do not take a snapshot first; rollbacks only); skipBake "
+    "(true: roll back a rolling deployment without a bake); everyNode (for clusters with one "
+    "service per node); irreversible (true: the old version cannot read the new version's data); "
+    "approval (true to require manual approval, or a list of before-traffic and/or "
+    "before-handover); overrideFreeze (the reason for deploying during a freeze); description; "
+    "initiator (who requested the deployment). To cancel a deployment, run `quorumshift stop`, or "
+    "stop and roll it back in the console. This execution then monitors the rollback."
 )
 """Shown in the AWS console, also to somebody who sees the state machine for the first time."""
 

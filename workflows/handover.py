@@ -18,12 +18,12 @@ TIMEOUT_SECONDS = 3000
 timeout ends the execution instead, the watchdog answers CodeDeploy."""
 
 _COMMENT = (
-    "Hands the votes of the Raft cluster over from the old tasks (blue) to the new ones (green), "
-    "one at a time, and finds out whether the old tasks may end. It starts by itself: from "
-    "the hook AfterAllowTraffic, in a rollback, to bring the votes back to blue, and between "
-    "deployments, when a task holds no vote that should. Never start it by hand. To end it, stop "
-    "its deployment with `quorumshift stop`: the votes then go back to blue. If you stop this "
-    "execution itself, it is resumed once."
+    "Moves the Raft votes from the old (blue) tasks to the new (green) ones, one at a time, and "
+    "checks that the old tasks can safely stop. Do not start this state machine manually. It "
+    "starts automatically from the AfterAllowTraffic hook, during a rollback to move the votes "
+    "back to blue, and between deployments when a task needs to become a voter. To cancel a "
+    "handover, stop its deployment with `quorumshift stop`, which moves the votes back to blue. If "
+    "you stop this execution directly, it is resumed once."
 )
 
 LOOK_SECONDS = 60

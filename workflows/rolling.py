@@ -14,18 +14,18 @@ from quorumshift.states import ROLLING_COMMENTS
 from workflows import deploy, sdk
 
 _COMMENT = (
-    "Follows one rolling deployment, without ever costing the Raft cluster its quorum: every voter "
-    "is locked, and ECS may stop the next one only when the cluster can spare it. A deployment "
-    'that somebody else starts gets an execution with the input {"follow": true}. To deploy, start '
-    'it with {}, which deploys the current revision again, or with a request, such as {"image": '
-    '"v2", "description": "why"}. It takes the requests of `quorumshift deploy`. With a service '
-    'for each node, {"taskDefinition": "node-1:7", "everyNode": true} gives all of them what that '
-    "revision changes in the first. To end a "
-    "deployment, run `quorumshift stop`. This execution then follows the rollback."
+    "Guards one rolling deployment so that the Raft cluster keeps its quorum. Every voter is "
+    "locked, and the next one is unlocked only when ECS can safely stop it. Deployments started by "
+    'other tools automatically get an execution with the input {"follow": true}. To deploy from '
+    "here, start an execution with {} to redeploy the current revision, or with a request such as "
+    '{"image": "v2", "description": "why"}. The request options match those of `quorumshift '
+    'deploy`. If each node has its own service, {"taskDefinition": "node-1:7", "everyNode": true} '
+    "applies that revision's changes to every node. To cancel a deployment, run `quorumshift "
+    "stop`. This execution then monitors the rollback."
 )
 _REPAIR_COMMENT = (
-    "Moves the votes of the Raft cluster to where the tasks are, while no deployment does: after a "
-    "task has stopped, after scaling, and during a hold. It starts by itself."
+    "Keeps the Raft voters in sync with the running tasks when no deployment is doing so: after a "
+    "task stops, after scaling, and while a deployment is held. It starts automatically."
 )
 POLL_SECONDS = 300
 """A poll also does the steps."""

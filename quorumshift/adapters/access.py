@@ -51,7 +51,7 @@ class NodeCredentials:
 
 _KEYS = tuple(one.name for one in fields(NodeCredentials) if one.name != "previous")
 _PAIRS = (("certificate", "key"), ("username", "password"))
-SECRET_CONTENT = f"some of {', '.join(_KEYS)}"
+SECRET_CONTENT = f"one or more of the keys {', '.join(_KEYS)}"
 
 
 def read_credentials(
@@ -61,14 +61,14 @@ def read_credentials(
     known = {key: values[key] for key in _KEYS if values.get(key) is not None}
     for key, value in known.items():
         if not isinstance(value, str):
-            refuse(f"has a {key} that is not a string", "write it in quotes")
+            refuse(f"has a non-string value for {key}", "put the value in quotes")
     if not any(known.values()):
-        refuse("has none of the keys", f"write {SECRET_CONTENT} into it")
+        refuse("has none of the expected keys", f"add {SECRET_CONTENT}")
     for pair in _PAIRS:
         there = [key for key in pair if known.get(key)]
         if len(there) == 1:
             (lacking,) = set(pair) - set(there)
-            refuse(f"has {there[0]} without {lacking}", f"add {lacking}, or remove both")
+            refuse(f"has {there[0]} but no {lacking}", f"add {lacking}, or remove both")
     return NodeCredentials(**known)
 
 
@@ -121,9 +121,9 @@ class Access:
             except ssl.SSLError as error:
                 reason = error.reason or str(error)
                 raise MissingResource(
-                    "the certificates in the nodes' secret (raft.secret) cannot be used "
-                    f"({reason}); ca, certificate and key are texts in PEM, with their first and "
-                    "last lines, and the key has no passphrase"
+                    f"cannot load the certificates in raft.secret ({reason}). The ca, certificate "
+                    "and key values must be PEM text, including the BEGIN and END lines, and the "
+                    "key must not have a passphrase"
                 ) from None
             if tls and is_pattern(self._name):
                 accept_patterns(tls, self._name)

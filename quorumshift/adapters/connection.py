@@ -98,8 +98,8 @@ def fitting_name(connection: ssl.SSLSocket | ssl.SSLObject, patterns: str) -> st
     wanted = re.compile("|".join(each), re.I)
     if found := next(filter(wanted.fullmatch, names), ""):
         return found
-    has = ", ".join(names)[:LONGEST_TEXT] or "no host"
-    raise Untrusted(f"its certificate is not trusted: it names {has}, and not {patterns}")
+    has = ", ".join(names)[:LONGEST_TEXT] or "no host name"
+    raise Untrusted(f"its certificate is not trusted: issued for {has}, expected {patterns}")
 
 
 def accept_patterns(tls: ssl.SSLContext, patterns: str) -> None:
@@ -167,7 +167,10 @@ def connect(host: str, port: int, seconds: float, security: Security) -> socket.
     """Return a new connection, after its TLS handshake if it has one. Raises ``NotSent``."""
     if not (security.token.isascii() and security.token.isprintable()):
         # A library's own error would quote the token.
-        raise NotSent("the token has characters that no header may have, such as a line break")
+        raise NotSent(
+            "the token contains characters that are not allowed in an HTTP header, such as a line "
+            "break"
+        )
     deadline = Deadline(seconds)
     try:
         connection = socket.create_connection((host, port), deadline.timeout())
@@ -187,9 +190,11 @@ def connect(host: str, port: int, seconds: float, security: Security) -> socket.
     except ssl.SSLCertVerificationError as error:
         raise Untrusted(f"its certificate is not trusted: {error.verify_message}", error) from None
     except (ssl.SSLEOFError, ssl.SSLZeroReturnError) as error:  # which of them depends on OpenSSL
-        raise NotSent(f"port {port} was closed, as if it did not speak TLS", error) from None
+        raise NotSent(
+            f"port {port} closed the connection and may not be using TLS", error
+        ) from None
     except _UNUSABLE as error:
-        raise NotSent(f"no connection to port {port} ({_reason(error, seconds)})", error) from None
+        raise NotSent(f"cannot connect to port {port} ({_reason(error, seconds)})", error) from None
 
 
 @contextlib.contextmanager
@@ -201,7 +206,7 @@ def awaiting_reply(port: int, seconds: float, *more: type[Exception]) -> Iterato
     except (*_UNUSABLE, *more) as error:
         kind = Closed if isinstance(error, ConnectionError) else NoReply
         kind = TimedOut if isinstance(error, TimeoutError) else kind
-        raise kind(f"no usable answer on port {port} ({_reason(error, seconds)})", error) from None
+        raise kind(f"no valid response on port {port} ({_reason(error, seconds)})", error) from None
 
 
 def _reason(error: Exception, seconds: float) -> str:

@@ -33,8 +33,12 @@ class BootstrapPort:
             try:
                 answer = post(address, self._port, "/bootstrap", body, _SECONDS)
             except CallFailed as error:
-                return f"{address} did not answer POST /bootstrap: {error}."
-            return "" if answer.status in SUCCESS else f"{address} refused the bootstrap: {answer}."
+                return f"{address} did not respond to POST /bootstrap: {error}."
+            return (
+                ""
+                if answer.status in SUCCESS
+                else f"{address} rejected the bootstrap request: {answer}."
+            )
 
         return list(filter(None, in_parallel(refusal, addresses)))
 
@@ -76,7 +80,7 @@ class RecoveryPort:
 
     def restart_alone(self, address: str, raft_id: str) -> None:
         """See ``ports.MemberRestart``."""
-        what = f"Cannot restart {address} as a cluster of its own"
+        what = f"Cannot restart {address} as a single-node cluster"
         self._ask(what, address, "/restart-alone", {"raftId": raft_id}, _RESTART_SECONDS)
 
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
@@ -98,4 +102,4 @@ class RecoveryPort:
         except CallFailed as error:
             raise Transient(f"{what}: {error}") from None
         if response.status not in SUCCESS:
-            raise ChangeRefused(f"{what}: it answered {response}. Read that task's log.")
+            raise ChangeRefused(f"{what}: the node returned {response}. Check the task's logs.")

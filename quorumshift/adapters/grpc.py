@@ -57,7 +57,7 @@ _PREFIX = struct.Struct(">?I")
 """Precedes each message: whether it is compressed, and its length."""
 _TYPE_AT, _SETTINGS = 3, b"\x04"
 """The type of a server's first frame, and its offset (RFC 9113, sections 3.4 and 4.1)."""
-_NOT_GRPC = "it does not speak gRPC"
+_NOT_GRPC = "the server is not using gRPC"
 _STREAM = 1
 _WINDOW = 1 << 22
 """Bytes that may be in flight. With HTTP/2's usual 64 kB, a snapshot would wait for each round
@@ -135,7 +135,7 @@ def _body(connection: socket.socket, h2: H2Connection, deadline: Deadline) -> It
         connection.settimeout(deadline.timeout())
         connection.sendall(h2.data_to_send())
         if not (received := connection.recv(MOST_BYTES)):
-            raise ConnectionError("closed without an answer in gRPC")
+            raise ConnectionError("connection closed without a gRPC response")
         # The first bytes of another protocol may look like the head of a frame that never comes.
         first += received[: _TYPE_AT + 1 - len(first)]
         if first[_TYPE_AT:] not in (b"", _SETTINGS):
@@ -157,7 +157,7 @@ def _body(connection: socket.socket, h2: H2Connection, deadline: Deadline) -> It
                 and "grpc-status" not in headers
             ):
                 http = headers.get(":status", "200")
-                seen = "" if http == "200" else f", but with HTTP {http}"
+                seen = "" if http == "200" else f" (HTTP {http})"
                 raise ValueError(f"the response has no gRPC status{seen}")
     if headers["grpc-status"] != "0":
         raise Declined(headers)
@@ -170,9 +170,9 @@ def _messages(pieces: Iterator[bytes]) -> Iterator[bytes]:
         while len(buffered) >= _PREFIX.size:
             compressed, length = _PREFIX.unpack_from(buffered)
             if compressed:  # we offer no compression
-                raise ValueError(f"{_NOT_GRPC}, or compresses its messages")
+                raise ValueError(f"{_NOT_GRPC}, or is compressing its messages")
             if (end := _PREFIX.size + length) > MOST_BYTES:
-                raise ValueError(f"a response message has more than {MOST_BYTES:,} bytes")
+                raise ValueError(f"a response message exceeds {MOST_BYTES:,} bytes")
             if end > len(buffered):
                 break
             yield buffered[_PREFIX.size : end]

@@ -36,7 +36,7 @@ SUCCESS = range(200, 300)
 NO_PAGE, COMMON_NAME = "404 page not found", "CommonName of client"
 """How Go's plain-text errors begin. No other text is quoted: a stranger may echo our token."""
 _REFUSED = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
-_STRANGER = "does something else listen there?"
+_STRANGER = "is another program listening on this port?"
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,7 +242,7 @@ def _parse(status: int, text: bytes, *, strict: bool) -> JsonResponse:
     quoted = text[:LONGEST_TEXT].decode(errors="replace").strip()
     if strict:
         known = next((one for one in (NO_PAGE, COMMON_NAME) if quoted.startswith(one)), _STRANGER)
-        raise ValueError(f"HTTP {status}, and no JSON object: {known}")
+        raise ValueError(f"the HTTP {status} response is not a JSON object: {known}")
     return JsonResponse(status, {"error": quoted} if quoted else {})
 
 

@@ -112,7 +112,7 @@ def no_answer(error: CallFailed) -> str:
     """Return why a request got no response, for the operator."""
     if isinstance(error.cause, ssl.SSLCertVerificationError):
         return (
-            f"the certificate is not trusted ({error.cause.verify_message}); it must be for "
-            "load_balancer.host and signed by a public authority"
+            f"the certificate is not trusted ({error.cause.verify_message}); it must match "
+            "load_balancer.host and be signed by a public CA"
         )
-    return f"no answer ({type(error.cause).__name__}: {error.cause})"
+    return f"no response ({type(error.cause).__name__}: {error.cause})"

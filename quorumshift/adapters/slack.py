@@ -81,15 +81,15 @@ class SlackNotifier:
                 return
             if response.status and response.status not in _RETRYABLE:
                 raise MessageRefused(
-                    f"Slack refused a message: {response}. If its channel or app was deleted, "
-                    f"create another webhook and put its URL into the secret {self._secret}; the "
-                    "next message uses it"
+                    f"Slack rejected a message: {response}. If the channel or app was deleted, "
+                    f"create a new webhook and store its URL in the secret {self._secret}. The "
+                    "change takes effect with the next message"
                 )
             wait = pause if response.pause is None else response.pause
             if wait > _LONGEST_PAUSE or self._clock.now() + wait > deadline:
                 raise Transient(
-                    f"Slack did not accept a message: {response}. Lambda tries twice more. If "
-                    f"Slack never answers, check the URL in the secret {self._secret}"
+                    f"could not post a message to Slack: {response}. Lambda retries twice. If this "
+                    f"persists, check the webhook URL in the secret {self._secret}"
                 )
             self._clock.sleep(wait)
             pause *= 2
@@ -113,6 +113,6 @@ class SlackNotifier:
 def _reason(error: Exception | None) -> str:
     """Quote only the operating system's text: a library's text may contain the URL."""
     if isinstance(error, TimeoutError):
-        return f"no answer within {TIMEOUT:g} s"
+        return f"no response within {TIMEOUT:g} s"
     words = getattr(error, "strerror", None)
     return f"{type(error).__name__}: {words}" if words else type(error).__name__

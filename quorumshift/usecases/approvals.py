@@ -110,16 +110,17 @@ class Approver:
         if known.question is None:
             which = f" before {self.after_approval(pause)}" if pause else ""
             raise InvalidRequest(
-                f"deployment {deployment} does not wait for an approval{which}; "
-                "`quorumshift watch` shows when it does"
+                f"deployment {deployment} is not waiting for approval{which}. Run `quorumshift "
+                "watch` to see when approval is needed"
             )
         said = known.answer
         if said is not None:
             _refuse_opposite(deployment, said, approved=approved)
         if approved and known.is_late(self.clock.now()):
             raise InvalidRequest(
-                f"deployment {deployment} asked more than {HANDOVER_MINUTES} minutes ago, so it is "
-                "too late to start its handover; `quorumshift watch` shows how it ends"
+                f"the approval request for deployment {deployment} expired after "
+                f"{HANDOVER_MINUTES} minutes, so the handover can no longer start. Run "
+                "`quorumshift watch` to see the outcome"
             )
         if said is None:
             ours = answered(known.pause, approved=approved, who=who, comment=comment)
@@ -139,8 +140,8 @@ class Approver:
         while (said := approval_of(self.evidence.read(deployment), pause).answer) is None:
             if self.clock.now() >= deadline:
                 raise Transient(
-                    f"the evidence of deployment {deployment} does not show your decision yet, so "
-                    "it is not known whether it counts; repeat the command"
+                    f"could not confirm your decision on deployment {deployment}, because it has "
+                    "not appeared in the evidence log yet; run the command again"
                 )
             self.clock.sleep(_PAUSE_SECONDS)
         return said
@@ -148,5 +149,9 @@ class Approver:
 
 def _refuse_opposite(deployment: str, said: HookResult, *, approved: bool) -> None:
     if said.passed is not approved:
-        then = "to end it: `quorumshift stop`" if said.passed else "it is rolled back"
-        raise InvalidRequest(f"deployment {deployment} is already decided ({said.reason}); {then}")
+        then = (
+            "to stop the deployment, run `quorumshift stop`"
+            if said.passed
+            else "rejected deployments are rolled back"
+        )
+        raise InvalidRequest(f"deployment {deployment} was already {said.reason}; {then}")

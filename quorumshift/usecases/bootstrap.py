@@ -97,7 +97,7 @@ class Bootstrapper:
             record = self._write(name_nodes(agreed.record_version, seen, tasks))
         step, _ = self._advance(record)
         if step.reason or not self.observer.observe(None).voters:
-            raise Transient(step.reason or "the new cluster does not answer; read the tasks' logs")
+            raise Transient(step.reason or "the new cluster did not respond; check the task logs")
 
     def _statuses(self, seen: ClusterObservation) -> Statuses:
         return self.tasks.statuses([one.address for one in seen.nodes if one.task or one.stopping])

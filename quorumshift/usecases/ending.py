@@ -53,7 +53,10 @@ class TrafficMeter:
         try:
             return _sentence(self.now().sentence)
         except Exception as error:  # noqa: BLE001 # the execution must still reach its end
-            return f"Which revision serves could not be measured: {type(error).__name__}: {error}"
+            return (
+                f"Could not determine which revision is serving traffic ({type(error).__name__}: "
+                f"{error})"
+            )
 
     def require(self, revision: str) -> str:
         """Wait until ``revision`` (an ARN) serves all traffic, and return a sentence that says so.
@@ -69,7 +72,7 @@ class TrafficMeter:
             if self.clock.now() - began >= PATIENCE_SECONDS:
                 break
             self.clock.sleep(PAUSE_SECONDS)
-        raise TrafficAstray(f"{wanted} should serve all traffic, but {serving.sentence}")
+        raise TrafficAstray(f"expected {wanted} to serve all traffic, but {serving.sentence}")
 
 
 def _sentence(text: str) -> str:
@@ -123,14 +126,13 @@ class Finalizer:
             return Verified(self.observer.judge_once(None), other)
         seen = require_healthy(
             self.observer.wait_until_healthy(None),
-            f"deployment {deployment} has succeeded, but its cluster is not healthy",
+            f"deployment {deployment} succeeded, but the cluster is unhealthy",
         )
         left = members_to_remove(seen.observation)
         if left:
             raise ClusterUnsafe(
-                f"deployment {deployment} has succeeded, but {', '.join(left)} still is a member "
-                "of the cluster without a task of the serving task set; remove it from the Raft "
-                "configuration"
+                f"deployment {deployment} succeeded, but the cluster still has members outside the "
+                f"serving task set ({', '.join(left)}); remove them from the member list"
             )
         self.clean_up(deployment)
         return Verified(seen)
@@ -146,7 +148,7 @@ class Finalizer:
             return Verified(self.observer.judge_once(None), other)
         seen = require_healthy(
             self.observer.wait_until_steady(None),
-            f"deployment {deployment} was rolled back, but its cluster is not healthy",
+            f"deployment {deployment} was rolled back, but the cluster is unhealthy",
         )
         self.clean_up(deployment)
         return Verified(seen)
@@ -173,16 +175,16 @@ class Finalizer:
             return "" if self.deployments.active() is not None else self._give_back(seen)
         described, over = describe_owner(self.deployments, deployment)
         if over or described.progress is Progress.RUNNING:
-            return over or f"{deployment} still runs, so the locks are kept"
+            return over or f"Tasks remain locked because {deployment} is still in progress"
         return self._give_back(seen)
 
     def _give_back(self, seen: ClusterObservation) -> str:
         if seen.membership_unknown:
-            return "no node returned the member list, so the locks are kept until one does"
+            return "Tasks remain locked until a node returns the member list"
         if votes := members_to_remove(seen):
             return (
-                f"Raft members that do not belong to the serving tasks: {', '.join(votes)}; so the "
-                "locks are kept, and expire by themselves"
+                "Tasks remain locked because the cluster has members outside the serving task set "
+                f"({', '.join(votes)}). The locks will expire automatically"
             )
         self.locks.keep_needed(seen)
         return ""
@@ -232,10 +234,12 @@ class Finalizer:
             standing = ". ".join(each for each in (ended, *notes, kept) if each)
             return CleanupResult(True, standing, runs_on=ended is None)
         touched = (
-            "Whether a deployment was started is not known" if notes else "Nothing was touched"
+            "Could not determine whether a deployment was started"
+            if notes
+            else "Nothing was touched"
         )
         build = _try(notes, lambda: self.builds.stop(build_mark(execution)))
-        notes += [f"Build {build} still ran and was stopped"] if build else []
+        notes += [f"Build {build} was still running and has been stopped"] if build else []
         return CleanupResult(False, ". ".join([*notes, touched]))
 
     def _is_final(self, deployment: Deployment) -> bool:
@@ -251,8 +255,8 @@ class Finalizer:
     def _stop_if_running(self, deployment: str) -> str:
         described = self.deployments.describe(deployment)
         goes_on = (
-            f"Deployment {deployment} cannot be undone any more, because the last old voter has "
-            "left. It was not stopped, and goes on to its end"
+            f"Deployment {deployment} can no longer be rolled back because the last old voter has "
+            "been removed, so it will run to completion"
         )
         if self._is_final(described):
             return goes_on
@@ -266,15 +270,15 @@ class Finalizer:
             if described.progress is not Progress.SUCCEEDED:
                 self.scaling.resume(deployment)  # nobody else will
                 return (
-                    f"Deployment {deployment} was still running and is being stopped and rolled "
-                    "back; no execution follows it"
+                    f"Deployment {deployment} was still in progress and is being stopped and "
+                    "rolled back. No execution is monitoring the rollback"
                 )
         if described.progress is Progress.SUCCEEDED:
-            return f"Deployment {deployment} has succeeded, so nothing is undone"
+            return f"Deployment {deployment} had already succeeded and was not rolled back"
         if described.undone_by and self.deployments.active() == described.undone_by:
             # clean_up leaves this to the execution that follows the rollback, and there is none.
             self.scaling.resume(deployment)
-        undo = f", its rollback is {described.undone_by}" if described.undone_by else ""
+        undo = f", rollback deployment {described.undone_by}" if described.undone_by else ""
         return f"Deployment {deployment} has ended ({described.progress.value}{undo})"
 
 
@@ -282,5 +286,5 @@ def _try(notes: list[str], action: Callable[[], T]) -> T | None:
     try:
         return action()
     except Exception as error:  # noqa: BLE001 # an end must be reached, and say what it could not do
-        notes.append(f"This could not be done: {type(error).__name__}: {error}")
+        notes.append(f"A cleanup step failed ({type(error).__name__}: {error})")
         return None

@@ -103,7 +103,7 @@ class Handover:
         if (changed := self._changed(state, deployment)) is not None:
             return StepResult(changed)
         if back := self._reachable_again(step, seen):
-            return StepResult(f"{comma_list(back)} was unreachable before, and answers now")
+            return StepResult(f"{comma_list(back)} started responding again")
         rolling_back = deployment is not None and planned.goal is Colour.BLUE
         if not rolling_back and (kept := self._kept_copy(step, seen)):
             return kept
@@ -112,9 +112,7 @@ class Handover:
         deadline = self._clock.now() + (RETRY_SECONDS if step.kind in _MAY_BE_EARLY else 0)
         while True:
             if unreachable := self._unreachable(step, seen, admits_voter=planned.plan.admits_voter):
-                return StepResult(
-                    f"{comma_list(unreachable)} answered before, and does not answer now"
-                )
+                return StepResult(f"{comma_list(unreachable)} stopped responding")
             try:
                 self._do(step, _via(seen, planned.asked_before))
             except ChangeRefused as error:
@@ -155,10 +153,13 @@ class Handover:
         sound = [node for node in health.healthy if node.address not in copies.odd]
         try:
             if not sound:
-                raise ChangeRefused("No voter is whole")
+                raise ChangeRefused("No voter has an intact copy of the data")
             self._raft.transfer(str(sound[0].raft_id), _via(seen, 0))
         except (ChangeRefused, Transient) as error:
-            return f"{copies.sentence} It leads, so a new node would copy it. {error}"
+            return (
+                f"{copies.sentence} The affected node is the leader, so a new node would copy its "
+                f"data. {error}"
+            )
         return ""
 
     def _await_learner(self, address: str, leader: list[str]) -> None:
@@ -175,13 +176,13 @@ class Handover:
             busy = self.busy()
             if busy == state.busy:
                 return None
-            return f"{busy or state.busy} has {'begun' if busy else 'ended'} since the observation"
+            return f"{busy or state.busy} has {'started' if busy else 'ended'} since the last poll"
         described = self._deployments.brief(deployment)
         over = why_superseded(self._deployments, described)
         if over != state.superseded:
-            return over or f"{deployment} has the votes again"
+            return over or f"{deployment} is managing the voters again"
         if (described.progress is not Progress.RUNNING) != state.stopped:
-            return f"since the observation {deployment} has ended: {described.progress.value}"
+            return f"{deployment} has ended since the last poll ({described.progress.value})"
         return None
 
     def _reachable_again(self, step: Step, seen: ClusterObservation) -> list[str]:
@@ -246,7 +247,9 @@ class Handover:
         elif step.kind is StepKind.DONE:
             cast("Ready", self._raft).done(via)
         elif step.raft_id is None:
-            raise ChangeRefused(f"{step.address} has no Raft id; {step.kind} needs one")
+            raise ChangeRefused(
+                f"{step.address} has no Raft member ID, which the {step.kind} step requires"
+            )
         elif step.kind is StepKind.PROMOTE:
             self._raft.promote(step.raft_id, via)
         elif step.kind is StepKind.TRANSFER:

@@ -102,14 +102,14 @@ class HookChecks:
             trouble = self._trouble_of_green(deployment, seen)
             voting = [node.address for node in _green(seen) if node.role is RaftRole.VOTER]
             if voting:
-                trouble = f"{', '.join(voting)} took a vote before the handover gave it one"
+                trouble = f"{', '.join(voting)} started voting before the handover"
             if not trouble or voting or self.clock.now() >= deadline:
                 break
             self.clock.sleep(PAUSE)
         if voting:
             self._hold(deployment)
         green = _green(seen)
-        fine = f"{len(green)} green tasks run, are steady and healthy, and none of them votes."
+        fine = f"{len(green)} green tasks are stable and healthy, and none is a voter yet."
         evidence = {
             **_evidence(HealthCheck(seen, assess(seen, self.policy))),
             "green": {node.address: node.role.value for node in green},
@@ -129,14 +129,14 @@ class HookChecks:
         name = "AfterAllowTestTraffic"
         if not green or targets != green:
             reason = (
-                f"the test listener leads to {', '.join(sorted(targets)) or 'no healthy task'}, "
-                f"green is {', '.join(sorted(green)) or 'nowhere'}"
+                f"the test listener forwards to {', '.join(sorted(targets)) or 'no healthy task'}, "
+                f"which does not match the green tasks ({', '.join(sorted(green)) or 'none'})"
             )
             return HookResult(name, False, reason, evidence)
         unanswered = self._unanswered(sorted(green))
         blue = [node.address for node in seen.nodes if node.colour is Colour.BLUE]
         if unanswered and any(not self._unanswered([one]) for one in blue):
-            reason = f"blue answers, and green does not: {unanswered}"
+            reason = f"the blue tasks respond, but the green tasks do not: {unanswered}"
             return HookResult(name, False, reason, evidence)
         # The API shows new weights before the listener follows them, and a reply does not say who
         # sent it. That is harmless only if green has itself answered all that is asked.
@@ -153,11 +153,14 @@ class HookChecks:
         bad = [reply.text for reply in replies if not reply.ok]
         if bad:
             return HookResult(
-                name, False, f"{len(bad)} of {len(replies)} failed: {bad[0]}", evidence
+                name,
+                False,
+                f"{len(bad)} of {len(replies)} test requests failed: {bad[0]}",
+                evidence,
             )
-        what = f"{count} requests" if path else f"{count} WebSockets"
-        included = ", and a WebSocket," if path and socket else ""
-        fine = f"{what}{included} were answered by {len(green)} green tasks."
+        what = f"{count} requests" if path else f"{count} WebSocket connections"
+        included = " and a WebSocket connection" if path and socket else ""
+        fine = f"{len(green)} green tasks responded to {what}{included}."
         if not self.trial.requests:
             return HookResult(name, True, fine, evidence)
         return self._bears_load(HookResult(name, True, fine, evidence), url + path)
@@ -177,8 +180,8 @@ class HookChecks:
         asked = self.trial
         seen = self.probe.load(url, asked.requests, asked.seconds)
         said = (
-            f"{seen.total} requests in {asked.seconds} s: {len(seen.failed)} failed, 99 % were "
-            f"answered within {seen.p99_ms:,} ms (allowed: {asked.p99_ms:,} ms)"
+            f"{seen.total} requests in {asked.seconds} s: {len(seen.failed)} failed, p99 latency "
+            f"{seen.p99_ms:,} ms (limit {asked.p99_ms:,} ms)"
         )
         why = f". {seen.failed[0]}" if seen.failed else ""
         evidence = {**check.evidence, "load": {"failed": len(seen.failed), "p99Ms": seen.p99_ms}}
@@ -197,7 +200,7 @@ class HookChecks:
         check = replace(
             check,
             passed=not wrong,
-            reason=wrong or f"{check.reason} Green runs {', '.join(digests)}.",
+            reason=wrong or f"{check.reason} Green is running {', '.join(digests)}.",
             evidence={**check.evidence, "images": digests},
         )
         return self._own_too(deployment, check, between_steps=True)
@@ -224,9 +227,9 @@ class HookChecks:
         green = _green(seen)
         ready = [node.address for node in green if node.ready]
         if len(ready) < max(1, seen.desired):
-            return f"{len(ready)} of {seen.desired} green tasks run and are healthy"
+            return f"only {len(ready)} of {seen.desired} green tasks are running and healthy"
         if not self.discovery.roster(deployment).steady:
-            return "the green task set is not steady"
+            return "the green task set has not reached a steady state"
         for node in green:
             reply = self.probe.get(f"http://{node.address}{self.addresses.health_url}")
             if not reply.ok:
@@ -249,18 +252,24 @@ class HookChecks:
         tasks = self.green.running(deployment)
         digests = sorted({task.digest for task in tasks})
         if not tasks:
-            return "no green task runs", digests
+            return "no green tasks are running", digests
         asked = self.deployments.describe(deployment).revision
         for task in tasks:
             revision = task.task_definition.rpartition(":")[2]
             if asked is not None and revision != str(asked):
-                return f"green runs revision {revision}, asked for was {asked}", digests
+                return (
+                    f"green is running revision {revision}, but revision {asked} was requested",
+                    digests,
+                )
         image = self.definitions.image(tasks[0].task_definition)
         others = [digest for digest in digests if not self.images.runs(image, digest)]
         for task in tasks:
             if task.digest in others:
-                seen = task.digest or "an image of unknown digest"
-                return f"{task.task.rpartition('/')[2]} runs {seen}, not {image}", digests
+                seen = task.digest or "an image with an unknown digest"
+                return (
+                    f"task {task.task.rpartition('/')[2]} is running {seen} instead of {image}",
+                    digests,
+                )
         return "", digests
 
 

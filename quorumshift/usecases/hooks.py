@@ -38,8 +38,8 @@ class HookInvocation:
             return cls(str(event["DeploymentId"]), str(event["LifecycleEventHookExecutionId"]))
         except (KeyError, TypeError):
             raise ValueError(
-                "this is not the event of a hook: DeploymentId or LifecycleEventHookExecutionId is "
-                "missing; CodeDeploy sends both"
+                "invalid CodeDeploy hook event: DeploymentId or LifecycleEventHookExecutionId is "
+                "missing"
             ) from None
 
 
@@ -86,7 +86,10 @@ def answer(
     request's options: no later hook would then wait for an approval."""
     logged = log(invocation.deployment, found, evidence, retries)
     if not logged and found.passed and invocation.asked:
-        raise Transient(f"the options of {invocation.deployment} could not be logged; try again")
+        raise Transient(
+            f"could not write the options for {invocation.deployment} to the evidence log; try "
+            "again"
+        )
     if invocation.execution:
         asked, of = invocation.execution, invocation.deployment
         retries.call(lambda: answers.answer(of, asked, found.passed))

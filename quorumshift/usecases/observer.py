@@ -208,7 +208,7 @@ def require_healthy(seen: HealthCheck, what: str) -> HealthCheck:
         raise ClusterUnsafe(f"{what}: {seen.verdict.sentence}")
     if seen.verdict.decision is Decision.WAIT:
         raise ClusterUnsettled(
-            f"{what}: the cluster did not settle before the deadline. {seen.verdict.sentence} "
-            "Find out why, then start again."
+            f"{what}: timed out waiting for the cluster to stabilize. {seen.verdict.sentence} Fix "
+            "the cause, then try again."
         )
     return seen

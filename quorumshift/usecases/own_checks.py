@@ -158,7 +158,9 @@ class MetricAnalyzer:
             for group in self.groups
         }
         if len(groups) != 2 or groups.keys() - revisions.keys():
-            raise Transient("blue and green do not each have their own target group with tasks")
+            raise Transient(
+                "blue and green must each have their own target group with registered tasks"
+            )
         return {
             colour.value: (group, self.balancer, revisions[colour].rpartition(":")[2])
             for colour, group in groups.items()
@@ -182,7 +184,9 @@ def _concluded(analysis: Analysis, said: dict[str, Answer]) -> Analysis:
         if analysis.found and given_at(analysis.found, percent):
             return analysis
         if open_ := [name for name, one in said.items() if one.ok is None]:
-            waits = f"waiting for data with {percent:g} % on green: {', '.join(open_)}"
+            waits = (
+                f"waiting for metric data with {percent:g}% of traffic on green: {', '.join(open_)}"
+            )
             return replace(analysis, waits=waits)
     found = judged(HookResult(METRICS, True, ""), refused or said, percent)
     return replace(analysis, found=found, waits="")

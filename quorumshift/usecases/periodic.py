@@ -127,7 +127,7 @@ class PeriodicReconciler:
         try:
             started = self.maintain(facts.cluster, facts.moving)
         except Transient as error:  # the next run tries again
-            return replace(result, failed=(*result.failed, f"due nodes: {error}"))
+            return replace(result, failed=(*result.failed, f"node maintenance: {error}"))
         return (
             replace(result, actions=(*result.actions, f"started {started}")) if started else result
         )
@@ -240,28 +240,34 @@ class PeriodicReconciler:
         elif action is PeriodicAction.RENEW:
             self.locks.renew(facts.cluster)
         elif action is PeriodicAction.ANSWER:
-            reason = "the handover ended without an answer, and nobody else gave one"
+            reason = "the handover ended without reporting a result"
             check = HookResult(HANDOVER_STAGE, False, reason)
             once = RetryBudget(self.clock, self.clock.now())
             hook = HookInvocation(deployment, facts.unanswered_hook)
             answer(hook, check, self.answers, self.evidence, once)
-            return f"{HANDOVER_STAGE} of deployment {deployment} is answered with Failed: {reason}."
+            return (
+                f"Marked the {HANDOVER_STAGE} hook of deployment {deployment} as Failed because "
+                f"{reason}."
+            )
         elif action is PeriodicAction.STOP:
             self.deployments.stop(deployment)
             return (
-                f"Deployment {deployment} ran without its execution, which has ended. It is being "
-                "stopped and rolled back, and votes that moved go back to blue."
+                f"Deployment {deployment} was still in progress after its Step Functions execution "
+                "ended. The deployment is being stopped and rolled back, and any transferred votes "
+                "will move back to blue."
             )
         elif action is PeriodicAction.STOP_UNGUARDED:
             self.deployments.stop(deployment)
             return (
-                f"Somebody started deployment {deployment} without quorumshift's hooks, so it "
-                "would never move the votes. It is being stopped and rolled back. Deploy with "
-                "`quorumshift deploy`."
+                f"Deployment {deployment} was started without quorumshift's lifecycle hooks, so it "
+                "cannot hand over the votes. It is being stopped and rolled back. Use `quorumshift "
+                "deploy` instead."
             )
         elif action is PeriodicAction.REVERSE_HANDOVER:
             self.handovers.hand_back(deployment)
-            return f"Votes that deployment {deployment} had moved go back to blue."
+            return (
+                f"The votes that deployment {deployment} transferred are being moved back to blue."
+            )
         elif action is PeriodicAction.RECONCILE:
             found = self.reconciler.reconcile()
             if found.blocked:
@@ -288,8 +294,8 @@ class PeriodicReconciler:
 
     def _clean_up(self, deployment: str) -> str:
         kept = self.finalizer.clean_up(deployment)
-        text = f"Deployment {deployment} has ended, and automatic scaling was still suspended for "
-        return f"{text}it. It goes on as before." + (f" {kept}." if kept else "")
+        text = f"Auto scaling was still suspended after deployment {deployment} ended"
+        return f"{text}, and has now been resumed." + (f" {kept}." if kept else "")
 
     def _about(self, facts: PeriodicObservation) -> str:
         """What a message is about, and the day, so that the operator is notified once a day while

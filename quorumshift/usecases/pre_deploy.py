@@ -49,7 +49,7 @@ class PreDeploySteps:
         """Don't run a migration for a deployment that would be rejected or rolled back at once."""
         if other := self.deployments.active():
             raise DeploymentActive(
-                f"deployment {other} is running; wait for it to finish or stop it, then deploy "
+                f"deployment {other} is in progress; wait for it to finish or stop it, then deploy "
                 "again"
             )
         for alarm in self.alarms.describe():

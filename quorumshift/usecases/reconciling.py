@@ -67,7 +67,9 @@ class Reconciler:
             if missing := self.bootstrapper.ensure():
                 return Reconciled("", missing)
             if not self.policy.reconcile:  # task events come only for the bootstrap
-                return Reconciled("", "raft.reconcile is off, and the cluster is bootstrapped")
+                return Reconciled(
+                    "", "raft.reconcile is false, and the cluster is already bootstrapped"
+                )
         if busy := self.handover.busy():
             return Reconciled("", votes_belong_to(busy))
         state = self.handover.observe(None)
@@ -85,7 +87,7 @@ class Reconciler:
             alarming = bool(voters_without_task(state.cluster) or state.cluster.unsupported)
             return Reconciled("", found.reason, alarming=alarming, blocked=True)
         if self.handovers.running():
-            return Reconciled("", "an execution that moves votes is running, and takes care of it")
+            return Reconciled("", "another execution is already updating the voters")
         troubled = found.problem_since is not None
         cause = fingerprint(state.cluster, SAME_PROBLEM_SECONDS if troubled else SAME_CAUSE_SECONDS)
         return Reconciled(self.handovers.reconcile(cause), found.reason)

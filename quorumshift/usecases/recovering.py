@@ -128,8 +128,8 @@ class QuorumRecovery:
         ):
             if self.clock.now() >= deadline:
                 raise Transient(
-                    f"{plan.address} was asked to start as a cluster of its own, and does not lead "
-                    "one yet. Read that task's log, then start `quorumshift recover` again"
+                    f"{plan.address} is restarting as a single-node cluster but has not become the "
+                    "leader yet. Check the task's logs, then run `quorumshift recover` again"
                 )
             self.clock.sleep(PAUSE)
 
@@ -158,9 +158,9 @@ class Snapshots:
         seen = self.observer.observe(None)
         if address:
             whose = next((node for node in seen.voters if node.address == address), None)
-            missing = f"{address} is no voter of the Raft cluster"
+            missing = f"{address} is not a voter in the Raft cluster"
         else:
-            whose, missing = health_of(seen, self.policy).leader, "nobody leads the Raft cluster"
+            whose, missing = health_of(seen, self.policy).leader, "the Raft cluster has no leader"
         if whose is None:
             raise Transient(f"no snapshot was saved, because {missing}")
         return self.store.save(name, self.source.snapshot(whose.address, seconds))

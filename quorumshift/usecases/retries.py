@@ -65,7 +65,9 @@ def describe_asked(deployments: DeploymentReader, deployment: str) -> Deployment
     try:
         return deployments.describe(deployment)
     except MissingResource as error:
-        raise Transient(f"{error}. Its hook was invoked, so it exists; try again") from error
+        raise Transient(
+            f"{error}. The deployment invoked this hook, so it should appear shortly; try again"
+        ) from error
 
 
 def find_deployment(

@@ -78,14 +78,17 @@ class Revisions:
             choice = self._as_tagged(choice)
         if choice.moved and request.initiator == SCHEDULE:
             why = (
-                f"{choice.image} has moved, so the canary would deploy an image that nobody has "
-                "deployed. Run `quorumshift deploy` for that image, or move the tag back"
+                f"{choice.image} now points to a different image, so the scheduled canary would "
+                "roll out an image that has never been deployed. Deploy that image with "
+                "`quorumshift deploy`, or move the tag back"
             )
             return replace(choice, refusals=(why,))
         warnings = [*choice.warnings]
         if not definitions.is_active(base):
             choice = replace(choice, copy=True)
-            warnings.append(f"{_short(base)} was deregistered, so a copy of it is deployed")
+            warnings.append(
+                f"{_short(base)} was deregistered, so this deployment uses a copy of it"
+            )
         warnings += self.movable(definitions.contents(base, choice.image))
         return replace(choice, warnings=tuple(warnings))
 
@@ -98,9 +101,9 @@ class Revisions:
                 more = len(places) - _MOST_NAMED
                 named = comma_list(places[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
                 return [
-                    f"the newer revision {_short(newer)} is passed over; it changes {named}. To "
-                    f"deploy that too, name the task definition {_short(newer)}, with or without "
-                    "an image"
+                    f"this deployment does not include the newer revision {_short(newer)}, which "
+                    f"changes {named}. To include those changes, specify task definition "
+                    f"{_short(newer)}, with or without an image"
                 ]
         return []
 
@@ -109,8 +112,8 @@ class Revisions:
         images = {str(one.get("image") or "") for one in contents["containerDefinitions"]}
         loose = sorted(one for one in images if not digest_of(one) and self.images.can_move(one))
         text = (
-            f"a tag can move: {comma_list(loose)}. A later task may then run another image; name "
-            "the digest, or make the repository's tags immutable"
+            f"mutable image tag: {comma_list(loose)}. Tasks that start later could run a different "
+            "image. Use a digest, or enable tag immutability on the repository"
         )
         return [text] if loose else []
 
@@ -123,8 +126,8 @@ class Revisions:
         if not known or self.images.runs(choice.image, served):
             return choice
         warning = (
-            f"{choice.image} has moved: {_short(choice.base)} served {served}, but this deploys "
-            f"{digest_of(self.images.resolve(with_tag(choice.image)))}"
+            f"{choice.image} now points to a different image: {_short(choice.base)} ran {served}, "
+            f"but this deployment uses {digest_of(self.images.resolve(with_tag(choice.image)))}"
         )
         return replace(choice, moved=again, warnings=(warning,))
 
@@ -144,12 +147,12 @@ class Revisions:
             image = self.images.resolve(with_digest(choice.image, served))
         except InvalidRequest as error:
             raise InvalidRequest(
-                f"{choice.image} no longer names the image that {_short(choice.base)} served, and "
-                f"that one cannot be deployed: {error}"
+                f"{choice.image} no longer points to the image that {_short(choice.base)} ran, and "
+                f"the original image cannot be deployed: {error}"
             ) from error
         warning = (
-            f"{choice.image} no longer names the image that {_short(choice.base)} served, so a "
-            "copy with that image's digest is deployed"
+            f"{choice.image} no longer points to the image that {_short(choice.base)} ran, so this "
+            "deployment uses a copy of the revision pinned to the original digest"
         )
         return replace(choice, image=image, copy=True, as_served=True, warnings=(warning,))
 
@@ -166,16 +169,21 @@ class Revisions:
         self.images.check(choice.image)
         if choice.base == choice.live:
             return choice
-        unknown = f"the digest that {_short(choice.base)} served was not recorded"
+        unknown = f"no image digest was recorded for {_short(choice.base)}"
         now = choice.serves or digest_of(self.definitions.image(choice.live))
         if not now or not self.images.runs(choice.image, now):
-            warning = f"{unknown}, so this deploys what {choice.image} names now"
+            warning = (
+                f"{unknown}, so this deployment uses the image that {choice.image} currently "
+                "points to"
+            )
             return replace(choice, warnings=(warning,) * self.images.can_move(choice.image))
-        same = f"{choice.image} names the image that serves now, and {unknown}"
-        fix = "To go back to an older image: `quorumshift deploy --image DIGEST`"
+        same = f"{choice.image} points to the image that is already running, and {unknown}"
+        fix = "To roll back to an older image, run `quorumshift deploy --image DIGEST`"
         if changes(*(self.definitions.contents(one, "-") for one in (choice.live, choice.base))):
-            return replace(choice, warnings=(f"{same}, so users keep that image. {fix}",))
-        return replace(choice, refusals=(f"{same}, so nothing would change for users. {fix}",))
+            return replace(choice, warnings=(f"{same}, so the image will not change. {fix}",))
+        return replace(
+            choice, refusals=(f"{same}, so this deployment would change nothing. {fix}",)
+        )
 
 
 def _short(arn: str) -> str:

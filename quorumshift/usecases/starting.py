@@ -45,14 +45,13 @@ class Preflight:
         while moving := self._moving():
             if not moving.startswith(RECONCILE):
                 raise DeploymentActive(
-                    f"the handover execution {moving} is still moving the votes of "
-                    "another deployment; wait until it has ended (`quorumshift status`), then "
-                    "deploy again"
+                    f"handover execution {moving} is still moving votes for another deployment. "
+                    "Wait for it to finish (check `quorumshift status`), then deploy again"
                 )
             if self.clock.now() >= deadline:
                 raise Transient(
-                    f"the handover execution {moving} is moving votes to the running tasks; "
-                    "deploy again when it has ended"
+                    f"handover execution {moving} is moving votes to the running tasks; deploy "
+                    "again when it has finished"
                 )
             self.clock.sleep(PAUSE)
 
@@ -109,14 +108,15 @@ class Preemptor:
         try:
             found = self._look(before, poll_seconds, why)
         except Transient as error:
-            found = replace(before, reason=f"AWS could not be asked: {error}")
+            found = replace(before, reason=f"AWS request failed: {error}")
         if found.decision is PreemptionDecision.FREE:
             return found
         found = replace(found, waited=before.waited + poll_seconds)
         if found.waited > ROOM_SECONDS:
             raise DeploymentActive(
-                f"another deployment was still in the way after {ROOM_SECONDS // 60} minutes: "
-                f"{found.reason}. Wait for its end (`quorumshift status`), then deploy again"
+                f"timed out after {ROOM_SECONDS // 60} minutes waiting for another deployment: "
+                f"{found.reason}. Wait for it to finish (check `quorumshift status`), then deploy "
+                "again"
             )
         return found
 
@@ -124,13 +124,19 @@ class Preemptor:
         known = before if before.deployment else self._find(before, why)
         other = known.deployment
         if not other:
-            return replace(known, decision=PreemptionDecision.FREE, reason="nothing was under way")
+            return replace(
+                known,
+                decision=PreemptionDecision.FREE,
+                reason="no other deployment was in progress",
+            )
         deployment = self.monitor.deployments.describe(other)
         if deployment.progress is not Progress.RUNNING:
             return self._follow(known, poll_seconds)
         cluster = self.monitor.observer.observe(other)
         if must_go_on(deployment, cluster):
-            reason = f"deployment {other} cannot be undone any more, so it goes on to its end"
+            reason = (
+                f"deployment {other} can no longer be rolled back, so it will run to completion"
+            )
             return replace(known, reason=reason)
         if not known.stopped:
             self._tell(other, why)
@@ -179,7 +185,9 @@ class Preemptor:
         elif undone.decision is not RollbackDecision.DONE:
             return known
         if self.monitor.handovers.state(other).running:
-            return replace(known, reason=f"the handover of deployment {other} has not ended")
+            return replace(
+                known, reason=f"the handover for deployment {other} is still in progress"
+            )
         return replace(known, decision=PreemptionDecision.FREE)
 
     def _was_told(self, other: str, why: HookResult) -> bool:

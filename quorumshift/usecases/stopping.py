@@ -79,30 +79,39 @@ class DeploymentStopper:
             return self._before_a_deployment(execution)
         if deployment is None:
             return StopResult(
-                StopEffect.NOTHING, f"{execution.name} has ended and deployed nothing"
+                StopEffect.NOTHING,
+                f"execution {execution.name} has already ended without deploying anything",
             )
         return self._stop(deployment, execution)
 
     def _before_a_deployment(self, execution: Execution) -> StopResult:
         before = self.executions.place(execution.id)
         if before.state == CREATE_DEPLOYMENT:
-            self.tell("the deployment is just being created; it is stopped as soon as it exists")
+            self.tell(
+                "the deployment is still being created and will be stopped as soon as it exists"
+            )
             return self._once_created(execution)
         self.executions.stop(execution.id, self.request.cause)
         # The execution may have gone on between the poll and the stop, and the function of its last
         # state still runs to its end.
         if self.executions.place(execution.id).state == CREATE_DEPLOYMENT:
-            self.tell("a deployment may just be being created; if it appears, it is stopped")
+            self.tell("checking whether a deployment was just created; if so, it will be stopped")
             return self._once_created(self.executions.describe(execution.id))
         if (deployment := self._deployment(execution)) is not None:
             return self._stop(deployment, execution)
-        text = f"no deployment existed: the execution {execution.name} was stopped"
+        text = f"stopped execution {execution.name} before it created a deployment"
         other = DeployState.read(before.document).preempted
-        rest = f"{other}, which was stopped for it, is rolled back all the same" if other else ""
+        rest = (
+            f"{other} was already stopped to make way for it and will still roll back"
+            if other
+            else ""
+        )
         if DeployState.read(before.document).may_have_run_pre_deploy:
-            steps = "pre-deploy steps that have begun keep running, and are not undone"
+            steps = (
+                "any pre-deploy steps that have started will keep running and will not be undone"
+            )
             rest = f"{rest}; {steps}" if rest else steps
-        text += f"; {rest or 'nothing was touched'}"
+        text += f"; {rest or 'nothing was changed'}"
         return StopResult(StopEffect.STOPPED_EXECUTION, text, replaces=other or None)
 
     def _once_created(self, execution: Execution) -> StopResult:
@@ -114,10 +123,12 @@ class DeploymentStopper:
             if (now.running and self._left_creating(now)) or given_up:
                 return StopResult(
                     StopEffect.NOTHING if now.running else StopEffect.STOPPED_EXECUTION,
-                    f"no deployment of {execution.name} was created",
+                    f"execution {execution.name} did not create a deployment",
                 )
             if not now.running and now.status != "ABORTED":
-                return StopResult(StopEffect.NOTHING, f"{now.name} has ended and deployed nothing")
+                return StopResult(
+                    StopEffect.NOTHING, f"execution {now.name} ended without deploying anything"
+                )
             self.clock.sleep(PAUSE)
         return self._stop(deployment, execution)
 
@@ -133,21 +144,24 @@ class DeploymentStopper:
             self.deployments.stop(deployment)
             if self.deployments.describe(deployment).unstoppable:
                 return too_late(deployment)
-            follows = "the execution follows" if execution.running else "the watchdog follows"
+            follows = "its execution" if execution.running else "the watchdog Lambda function"
             return StopResult(
                 StopEffect.STOPPED_DEPLOYMENT,
-                f"deployment {deployment} is being stopped and rolled back; {follows} it to its "
-                f"end{unread_text(described.unread)}",
+                f"deployment {deployment} is being stopped and rolled back; {follows} will "
+                f"monitor the rollback{unread_text(described.unread)}",
                 deployment,
             )
         if described.progress is Progress.SUCCEEDED:
-            text = "has succeeded, so there is nothing to stop; to go back: quorumshift rollback"
+            text = (
+                "has already succeeded, so there is nothing to stop. To roll back, run: "
+                "quorumshift rollback"
+            )
         elif described.undone_by:
             undo = self.deployments.describe(described.undone_by).progress
             rolls = "is rolling" if undo is Progress.RUNNING else "has rolled"
-            text = f"was stopped before, and {described.undone_by} {rolls} it back"
+            text = f"was already stopped, and {described.undone_by} {rolls} it back"
         else:
-            text = f"has ended before ({described.progress.value})"
+            text = f"has already ended ({described.progress.value})"
         return StopResult(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
 
     def _record(self, deployment: str) -> None:
@@ -155,7 +169,9 @@ class DeploymentStopper:
         try:
             self.evidence.write(deployment, self.request.record)
         except Exception as error:  # noqa: BLE001 # no fault of the log may hold up a stop
-            self.tell(f"your name and reason were not recorded ({error}); the stop goes on")
+            self.tell(
+                f"could not record your name and reason ({error}); stopping the deployment anyway"
+            )
 
     def _deployment(self, execution: Execution) -> str | None:
         """Find the execution's deployment by its mark or, if that is unreadable, in its data."""
@@ -168,8 +184,8 @@ def too_late(deployment: str) -> StopResult:
     """Return the result for a deployment that has passed its point of no return."""
     return StopResult(
         StopEffect.NOTHING,
-        f"deployment {deployment} cannot be undone any more, because the last old voter has left. "
-        "So it was not stopped. Let it end (quorumshift watch), then repair what is wrong with "
-        "another deployment",
+        f"deployment {deployment} was not stopped. It can no longer be rolled back because the "
+        "last old voter has been removed. Wait for it to finish (quorumshift watch), then deploy "
+        "a fix",
         deployment,
     )

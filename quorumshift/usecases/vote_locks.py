@@ -51,15 +51,15 @@ class VoteLocks:
             seen = self._observer.observe(deployment)
         if not seen.voters:
             raise Transient(
-                f"no node returned the member list: {'; '.join(seen.unknown) or 'no reply'}"
+                f"no node returned the member list: {'; '.join(seen.unknown) or 'no response'}"
             )
         held = [node for node in seen.voters if is_locked(node, seen.at)]
         need = quorum(len(seen.voters))
         if len(held) < need and not self._policy.allow_unlocked:
             raise ChangeRefused(
-                f"only {len(held)} of the {need} votes that make the quorum are locked: ECS "
-                f"protects at most {seen.desired} tasks of this service"
-                f"{protected_by_others(seen)}. Run more tasks, or set allow_unlocked in the policy"
+                f"could lock only {len(held)} of the {need} voters needed for a quorum. ECS "
+                f"protects at most {seen.desired} tasks in this "
+                f"service{protected_by_others(seen)}. Run more tasks, or set raft.allow_unlocked"
             )
         return seen
 
@@ -98,7 +98,7 @@ class VoteLocks:
         lost = set(tasks) - {node.task for node in seen.voters}
         nodes = [node for node in our_locks(seen) if node.task in lost]
         if nodes:
-            self.release(nodes, "It lost its vote while it was locked.")
+            self.release(nodes, "The task is no longer a voter.")
 
     def keep_needed(self, seen: ClusterObservation) -> None:
         """Between deployments, release the locks that nothing needs, also those that
@@ -108,7 +108,7 @@ class VoteLocks:
         if self._policy.reconcile:
             self.lock_all(without_locks(seen, unneeded))
 
-    def release(self, nodes: Sequence[Node], reason: str = "No vote needs it any more.") -> None:
+    def release(self, nodes: Sequence[Node], reason: str = "The lock is no longer needed.") -> None:
         """Release our locks on these nodes."""
         self.apply(lock_step(StepKind.RELEASE, nodes, reason))
 

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 _ATTEMPT_MINUTES = 12
 """How long each attempt of a hook waits for AWS."""
 _FAILED, _ABORTED = "FAILED", "ABORTED"
-_ENDED = {_ABORTED: "was stopped from outside", "TIMED_OUT": "timed out"}
+_ENDED = {_ABORTED: "was aborted", "TIMED_OUT": "timed out"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,10 +63,10 @@ class EndedExecution:
 def crashed_hook(function: str, error: str, message: str, attempts: int | None) -> HookResult:
     """Build the failed result of a hook whose ``function`` ended with ``error``."""
     stage = next((name for name in HOOKS if function.endswith("-" + kebab(name))), function)
-    reason = f"{function} ended without a result: {error}: {message}"
+    reason = f"{function} failed without reporting a result ({error}: {message})"
     if unmade := error == Transient.__name__:
         waited = f"{attempts or 'all'} attempts of {_ATTEMPT_MINUTES} minutes each"
-        reason = f"AWS did not respond in {waited}: {without_retry_hint(message)}"
+        reason = f"AWS did not respond after {waited}: {without_retry_hint(message)}"
     return HookResult(stage, False, reason.rstrip(": "), unmade=unmade)
 
 
@@ -99,9 +99,9 @@ class Watchdog:
             self._publish(resumed(self.settings.service, hook.deployment, ended.arn))
         if decision is not Recovery.ANSWER:
             return {"answered": None, "fate": decision.value}
-        reason = f"the handover was ended from outside ({ended.status})"
+        reason = f"the handover execution was interrupted ({ended.status})"
         if ended.status == _FAILED:  # the operator reads this if the handover logged no reason
-            reason = f"the handover failed: {ended.error.name}: {ended.error.message}"
+            reason = f"the handover failed with {ended.error.name}: {ended.error.message}"
         respond(hook, HookResult(HANDOVER_STAGE, False, reason))
         return {"answered": hook.deployment, "fate": decision.value, "reason": reason}
 
@@ -113,7 +113,7 @@ class Watchdog:
         if ended.status == _FAILED:
             deployment = self.deployments.of_execution(ended.arn, since)
             if not finalizer.left_behind(deployment):
-                return {"touched": False, "cause": "it has ended by itself and cleaned up"}
+                return {"touched": False, "cause": "the execution has already ended and cleaned up"}
         else:
             deployment = find_deployment(
                 self.deployments, self.clock, ended.arn, since, ended.stopped
@@ -127,7 +127,7 @@ class Watchdog:
         if ended.status == _FAILED:  # its last state has already reported the cause
             self._publish(cleaned_up(self.settings.service, ended.arn, now))
             return {"touched": result.touched, "cause": now}
-        cause = f"the execution {_ENDED[ended.status]} and could not clean up"
+        cause = f"the execution {_ENDED[ended.status]} before it could clean up"
         state = DeployState(
             data=self._request(ended),
             failure=CaughtError(ended.status, cause),

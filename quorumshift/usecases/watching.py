@@ -198,7 +198,7 @@ class DeploymentMonitor:
         try:
             return self._undone(deployment, counted, pace)
         except Transient as error:
-            reason = f"the rollback could not be looked at: {error}"
+            reason = f"could not check the rollback's status: {error}"
             if counted.waited >= pace.deadline_seconds:
                 raise _unfinished(deployment, reason) from error
             return replace(counted, decision=RollbackDecision.WAIT, reason=reason)
@@ -275,7 +275,9 @@ class DeploymentMonitor:
 
 def _goes_on(deployment: str, seen: ClusterObservation | None) -> CannotRollBack:
     protected = protected_by_others(seen) if seen else ""
-    return CannotRollBack(f"the old tasks of {deployment} cannot take the votes back{protected}")
+    return CannotRollBack(
+        f"the votes cannot be moved back to the old tasks of {deployment}{protected}"
+    )
 
 
 def _unfinished(deployment: str, reason: str) -> RollbackFailed:

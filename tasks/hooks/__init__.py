@@ -24,11 +24,15 @@ def hook(stage: str, check: Callable[[Wiring, HookInvocation], HookResult | None
         w = wiring()
         deployment = describe_asked(w.deployments, invocation.deployment)
         if deployment.undoes or deployment.founds:
-            what = f"rolls {deployment.undoes} back" if deployment.undoes else "founds the service"
-            return HookResult(stage, True, f"this deployment {what}, so nothing was checked")
+            what = (
+                f"is the rollback of {deployment.undoes}"
+                if deployment.undoes
+                else "creates the service"
+            )
+            return HookResult(stage, True, f"checks were skipped because this deployment {what}")
         if deployment.progress is not Progress.RUNNING:  # the engine invoked the hook late
             return HookResult(
-                stage, False, f"{WAS_STOPPED}, so nothing was checked", consequence=True
+                stage, False, f"{WAS_STOPPED}, so the checks were skipped", consequence=True
             )
         return check(w, invocation)
 

@@ -21,7 +21,7 @@ def _start(w: Wiring, invocation: HookInvocation) -> HookResult | None:
         return None  # `quorumshift approve` starts the handover, and `reject` fails the hook
     if w.handovers.start(invocation.deployment, invocation.execution, Colour.GREEN):
         return None
-    reason = "a handover was already started for another call of this hook"
+    reason = "another invocation of this hook has already started a handover"
     return HookResult("AfterAllowTraffic", False, reason)
 
 

@@ -93,38 +93,38 @@ def readable_errors(names: Names) -> Iterator[None]:
         _refused(error, names)
     except botocore.exceptions.NoCredentialsError as error:
         raise ObservationFailed(
-            "no AWS credentials were found; give --profile, or set AWS_PROFILE or the variables "
-            "that `quorumshift rehearse --keep` prints"
+            "no AWS credentials found. Pass --profile or set AWS_PROFILE. For a rehearsal, export "
+            "the variables that `quorumshift rehearse --keep` prints"
         ) from error
     except botocore.exceptions.ConfigParseError as error:
         raise ObservationFailed(
-            f"{one_line(error)}. AWS's libraries take no byte-order mark and no UTF-16: save it as "
-            "plain UTF-8, with each profile and key once"
+            f"{one_line(error)}. Save the file as UTF-8 without a byte-order mark (the AWS SDK "
+            "cannot read UTF-16), and remove any duplicate profiles or keys"
         ) from error
     except botocore.exceptions.NoRegionError as error:
-        raise ObservationFailed("no AWS region is set; give --region, or set AWS_REGION") from error
+        raise ObservationFailed("no AWS region is set; pass --region or set AWS_REGION") from error
     except botocore.exceptions.LoginError as error:
         raise ObservationFailed(
-            f"the profile's login is not usable: {one_line(error)}; run `aws login` again"
+            f"the profile's login session is not valid: {one_line(error)}; run `aws login` again"
         ) from error
     # ValueError: an AWS_ENDPOINT_URL that is not a URL
     except (botocore.exceptions.BotoCoreError, ValueError) as error:
-        raise ObservationFailed(f"the call to AWS failed: {one_line(error)}") from error
+        raise ObservationFailed(f"AWS request failed: {one_line(error)}") from error
 
 
 def _refused(error: botocore.exceptions.ClientError, names: Names) -> NoReturn:
     asked = f"{error.operation_name}: {code(error)}: {one_line(message(error))}"
     if code(error) in MISSING:
         raise ObservationFailed(
-            f"the service {names.service} is not deployed here ({asked}); check region, profile "
-            "and --config, or deploy the stack"
+            f"service {names.service} is not deployed in this account and region ({asked}). Check "
+            "the region, profile and --config, or deploy the stack"
         ) from error
     if action := missing_action(error):
         raise ObservationFailed(
-            f"your credentials lack {action}; add it to their policy "
-            f"(docs/reference/permissions.md lists what each command needs). AWS refused {asked}"
+            f"your credentials lack the {action} permission. Add it to your IAM policy "
+            f"(docs/reference/permissions.md lists what each command needs). AWS rejected {asked}"
         ) from error
-    raise ObservationFailed(f"AWS refused {asked}") from error
+    raise ObservationFailed(f"AWS rejected {asked}") from error
 
 
 def one_line(text: object) -> str:

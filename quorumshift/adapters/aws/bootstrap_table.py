@@ -38,8 +38,9 @@ class BootstrapTable:
             return from_json(BootstrapRecord, json.loads(found["Item"]["record"]["S"]))
         except (KeyError, ValueError) as error:
             raise Transient(
-                f"the item in the table {self._table} is no bootstrap record ({error}). Delete it "
-                "while the cluster is healthy; it is then written again"
+                f"the bootstrap record in DynamoDB table {self._table} is invalid ({error}). "
+                "Delete the item while the cluster is healthy, and it will be recreated "
+                "automatically"
             ) from None
 
     def write(self, record: BootstrapRecord) -> None:
@@ -59,7 +60,7 @@ class BootstrapTable:
 
     def _refused(self, verb: str, error: ClientError) -> Transient:
         return Transient(
-            f"cannot {verb} the bootstrap record in the table {self._table}: {code(error)}: "
-            f"{message(error)}. If that lasts, check the table and the function's role against "
-            "the deployment stack"
+            f"cannot {verb} the bootstrap record in DynamoDB table {self._table} ({code(error)}: "
+            f"{message(error)}). If this persists, check that the table and the Lambda function's "
+            "role match the deployment stack"
         )

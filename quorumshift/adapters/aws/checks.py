@@ -45,7 +45,7 @@ class LambdaCheckFunctions:
         except (BotoCoreError, ClientError, Transient) as problem:
             cause = problem.__cause__ or problem
             rejected = isinstance(cause, ClientError) and code(cause) in _NOT_READY
-            return Answer(None, shortened(f"{function} could not be asked: {problem}"), rejected)
+            return Answer(None, shortened(f"could not invoke {function}: {problem}"), rejected)
         if answer.get("FunctionError"):
             return Answer(None, shortened(f"{function} failed: {': '.join(error(_json(text)))}"))
         return read_answer(text)

@@ -77,7 +77,7 @@ class AwsResponse(dict[str, Any]):
         self._operation = operation
 
     def __missing__(self, key: str) -> Any:
-        raise Transient(f"AWS's answer to {self._operation} has no {key}; try again")
+        raise Transient(f"the AWS response to {self._operation} is missing {key}; try again")
 
 
 def refuse_foreign_responses(
@@ -101,9 +101,9 @@ def refuse_foreign_responses(
     if not fits:
         said = f": {_quote(body)}" if isinstance(body, bytes) else ""
         raise Transient(
-            f"something that is not AWS answered {operation_model.name} (HTTP {status}, "
-            f"{kind or 'no content type'}{said}); look at proxies and endpoints on the way, and "
-            "try again"
+            f"the response to {operation_model.name} did not come from AWS (HTTP {status}, "
+            f"{kind or 'no content type'}{said}). Check your proxy and endpoint settings, then try "
+            "again"
         )
 
 
@@ -218,17 +218,17 @@ def _translated(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:
             answer = operation(**arguments)
         except botocore.exceptions.ClientError as error:
             if code(error) in _PASSING or _status(error) >= 500:
-                raise Transient(f"AWS could not serve {name}: {error}; try again") from error
+                raise Transient(f"AWS could not complete {name}: {error}; try again") from error
             raise
         except (
             botocore.exceptions.HTTPClientError,
             botocore.exceptions.ConnectionError,
         ) as error:
-            raise Transient(f"no reply from AWS to {name}: {error}; try again") from error
+            raise Transient(f"AWS did not respond to {name}: {error}; try again") from error
         # KeyError: the response of a query service without its wrapper
         except (botocore.parsers.ResponseParserError, KeyError) as error:
             raise Transient(
-                f"AWS's answer to {name} cannot be read ({type(error).__name__}); try again"
+                f"cannot parse the AWS response to {name} ({type(error).__name__}); try again"
             ) from error
         return AwsResponse(name, answer) if isinstance(answer, dict) else answer
 
@@ -269,7 +269,7 @@ def every(
         if not page.get(token):
             return
         arguments[sent_as or token] = page[token]
-    raise Transient(f"AWS's list of {key} has not ended after {_MOST_PAGES} pages; try again")
+    raise Transient(f"AWS returned more than {_MOST_PAGES} pages of {key}; try again")
 
 
 def _status(error: botocore.exceptions.ClientError) -> int:

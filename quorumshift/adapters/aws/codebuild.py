@@ -27,9 +27,9 @@ _AT_ONCE = 100
 _NEWEST = 500
 _SHA256 = re.compile(r"sha256:[0-9a-f]{64}")
 _ENDED = {
-    "STOPPED": "somebody stopped it",
-    "TIMED_OUT": "it took too long",
-    "FAULT": "CodeBuild itself failed; start the deployment again",
+    "STOPPED": "the build was stopped",
+    "TIMED_OUT": "the build timed out",
+    "FAULT": "CodeBuild had an internal error; start the deployment again",
 }
 
 
@@ -58,8 +58,8 @@ class CodeBuilds:
             )
         except ClientError as error:
             raise BuildFailed(
-                f"CodeBuild did not start {self._project}: {message(error)} ({code(error)}); "
-                "`quorumshift doctor` checks the build project"
+                f"CodeBuild could not start {self._project}: {message(error)} ({code(error)}). Run "
+                "`quorumshift doctor` to check the build project"
             ) from error
         return str(build["build"]["id"])
 
@@ -67,7 +67,7 @@ class CodeBuilds:
         """Read the status of a build. Raises ``BuildFailed`` if CodeBuild does not know it."""
         found = self._codebuild.batch_get_builds(ids=[build])["builds"]
         if not found:
-            raise BuildFailed(f"CodeBuild knows no build {build}; start the deployment again")
+            raise BuildFailed(f"CodeBuild build {build} was not found; start the deployment again")
         status = str(found[0]["buildStatus"])
         phase, said = _failure(found[0].get("phases") or [])
         return BuildStatus(
@@ -126,13 +126,16 @@ class CodeBuilds:
         self.require_project()
         found = self._codebuild.batch_get_projects(names=[self._project])["projects"]
         if not found:
-            raise BuildFailed(f"there is no build project {self._project}; deploy the stack again")
+            raise BuildFailed(
+                f"CodeBuild project {self._project} was not found; deploy the stack again"
+            )
         location = str((found[0].get("source") or {}).get("location") or "")
         known = location.removesuffix("/").removesuffix(".git")
         if not known.lower().endswith("/" + source.repository.lower()):
             raise InvalidRequest(
-                f"source.repository: project {self._project} builds {location or 'no repository'}, "
-                f"not {source.repository}; name that one"
+                f"source.repository: CodeBuild project {self._project} builds "
+                f"{location or 'no repository'}, not {source.repository}; use the project's "
+                "repository"
             )
 
 

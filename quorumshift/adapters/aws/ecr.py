@@ -152,8 +152,8 @@ class EcrImages:
             found = []
         if not found:
             raise InvalidRequest(
-                f"image: {image!r} is not in the repository {asked.name}; push it first, or name "
-                "a tag that is there"
+                f"image: {image!r} was not found in repository {asked.name}; push the image first, "
+                "or use an existing tag"
             )
         digest = str(found[0]["imageDigest"])
         refuse_archived(asked, image, digest, str(found[0].get("imageStatus") or ""))

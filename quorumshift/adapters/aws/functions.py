@@ -51,7 +51,7 @@ def call(lambdas: Any, names: Names, function: str, request: str) -> Any:
     try:
         response = json.loads(payload)
     except ValueError:
-        raise ObservationFailed(f"{name} did not answer in JSON: {one_line(payload)}") from None
+        raise ObservationFailed(f"{name} returned invalid JSON: {one_line(payload)}") from None
     if answer.get("FunctionError"):
         raise ObservationFailed(_failed(name, response))
     return response
@@ -71,7 +71,10 @@ def call_and_wait(
             if error_code(failure) not in _INACTIVE or time.now() >= deadline:
                 raise
         if not notified:
-            tell(f"Lambda is waking the function {function}; this may take some minutes")
+            tell(
+                f"waiting for Lambda to reactivate the idle function {function}; this can take a "
+                "few minutes"
+            )
         notified = True
         time.sleep(_PAUSE_SECONDS)
 
@@ -86,16 +89,16 @@ def error_code(cause: BaseException | None) -> str:
 def other_version(function: str, error: ValueError) -> ObservationFailed:
     """Build the error for a response that this version of the command cannot read."""
     return ObservationFailed(
-        f"the deployed function {function} has another version than this command: {error}; "
-        "deploy the stack again"
+        f"Lambda function {function} and this CLI are from different quorumshift versions "
+        f"({error}); deploy the stack again"
     )
 
 
 def _failed(function: str, response: Any) -> str:
     kind, text = error(response)
     return (
-        f"the function {function} failed: {kind}: {one_line(text)}; "
-        f"read the log group /aws/lambda/{function}"
+        f"Lambda function {function} failed with {kind}: {one_line(text)}; see log group "
+        f"/aws/lambda/{function}"
     )
 
 
@@ -187,9 +190,10 @@ class RecoverFunction:
             if error_code(failure) != "TooManyRequestsException":
                 raise
             raise ObservationFailed(
-                f"Lambda did not run {self._names.function(RECOVER)}: another `quorumshift "
-                "recover` is running, or the account has no concurrency left. Stop no task, follow "
-                "it with `quorumshift status`, and try again; a recovery takes at most 15 minutes"
+                f"could not invoke {self._names.function(RECOVER)}. Either another `quorumshift "
+                "recover` is running, or the account has reached its Lambda concurrency limit. Do "
+                "not stop any tasks. Check progress with `quorumshift status`, then try again (a "
+                "recovery takes up to 15 minutes)"
             ) from failure
         try:
             return from_json(Recovered, answer)

@@ -53,16 +53,16 @@ def _migrate(lambdas: Any, function: str, event: dict[str, bool]) -> str:
         answer = lambdas.invoke(FunctionName=function, Payload=json.dumps(event).encode())
     except (ClientError, Transient) as refusal:
         said = message(refusal) if isinstance(refusal, ClientError) else refusal
-        return f"Lambda did not run {function}: {said}"
+        return f"Could not invoke Lambda function {function}: {said}"
     if not answer.get("FunctionError"):
         return ""
     _, text = error(json.loads(answer["Payload"].read()))
     if "DynamoDB" not in text:
-        return f"The guard cannot take over its records: {text[:400]}"
+        return f"Cannot migrate the guard's records: {text[:400]}"
     return (
-        f"The guard's functions cannot use DynamoDB ({text[:300]}). Without a NAT gateway, add the "
-        "gateway endpoint com.amazonaws.REGION.dynamodb to the route tables of their subnets; it "
-        "is free"
+        f"The guard's Lambda functions cannot access DynamoDB ({text[:300]}). If their subnets "
+        "have no NAT gateway, add the free gateway endpoint com.amazonaws.REGION.dynamodb to the "
+        "subnets' route tables"
     )
 
 
@@ -71,23 +71,25 @@ def _ask(lambdas: Any, function: str, *, nodes: bool) -> str:
         answer = lambdas.invoke(FunctionName=function, Payload=HandoverInput("").text().encode())
     except (ClientError, Transient) as refusal:
         said = message(refusal) if isinstance(refusal, ClientError) else refusal
-        return f"Lambda did not run {function}: {said}"
+        return f"Could not invoke Lambda function {function}: {said}"
     response = json.loads(answer["Payload"].read())
     if answer.get("FunctionError"):
         kind, text = error(response)
         if kind in _NO_ROUTE:
             return (
-                f"The guard's functions cannot reach AWS ({text[:300]}). They have no public "
-                "address, so give adopt.private_subnets a NAT gateway, or VPC endpoints"
+                f"The guard's Lambda functions cannot reach the AWS APIs ({text[:300]}). They have "
+                "no public IP address, so the subnets in adopt.private_subnets need a NAT gateway "
+                "or VPC endpoints"
             )
-        return f"The guard cannot read the cluster: {text[:400]}" if nodes else ""
+        return f"The guard cannot read the cluster's state: {text[:400]}" if nodes else ""
     tasks = [node for node in parse_cluster_state(response).cluster.nodes if node.task]
     silent = [node.address for node in tasks if not node.report]
     if not nodes or len(tasks) - len(silent) >= quorum(len(tasks)):
         return ""
     if not tasks:
-        return "The guard finds no running task, and so no node to reach"
+        return "The guard found no running tasks to connect to"
     return (
-        f"The guard's functions get no answer from {and_list(silent)}. Check raft.port, the "
-        "credentials, and that the tasks' security group admits the functions"
+        f"The guard's Lambda functions got no response from {and_list(silent)}. Check raft.port "
+        "and the credentials, and make sure that the tasks' security group allows traffic from the "
+        "functions"
     )

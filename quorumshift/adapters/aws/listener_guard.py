@@ -33,7 +33,9 @@ def handler(event: Json, context: object) -> None:
             elbv2 = botocore.session.get_session().create_client("elbv2")
             refusal = _refusal(elbv2, wanted, first=event["RequestType"] == "Create")
         except Exception as error:  # noqa: BLE001 # unknown weights must not be reset either
-            refusal = f"The listeners' weights cannot be read: {str(error)[:500]}. Try again."
+            refusal = (
+                f"Cannot read the listeners' target group weights: {str(error)[:500]}. Try again."
+            )
         known = known if refusal else digest
     answer = {
         **{key: event[key] for key in ("StackId", "RequestId", "LogicalResourceId")},
@@ -57,10 +59,11 @@ def _refusal(elbv2: Any, wanted: Json, *, first: bool) -> str:
     if not serves or (first and sticky.issuperset(wanted["Routes"])):
         return ""
     return (
-        f"This update changes a listener or its rule while {green['TargetGroupName']} gets "
-        "requests. CloudFormation would send all users to the other target group, which may be "
-        "empty, so no listener was changed. Wait until no deployment runs. If this group serves "
-        "then, swap the two with `quorumshift deploy`. Then update the stack again."
+        f"Cannot update a listener or listener rule while {green['TargetGroupName']} is receiving "
+        "traffic, because CloudFormation would send all traffic to the other target group, which "
+        "may be empty. No listener was changed. Wait for any deployment to finish. If this target "
+        "group is still receiving traffic, run `quorumshift deploy` to swap the two. Then update "
+        "the stack again."
     )
 
 

@@ -29,7 +29,7 @@ class _Listeners:
             listeners = self._elbv2.describe_listeners(ListenerArns=[arn])["Listeners"]
             actions = [listener["DefaultActions"] for listener in listeners]
         if not actions:
-            raise MissingResource(f"there is no {arn}; deploy the stack again")
+            raise MissingResource(f"{arn} was not found; deploy the stack again")
         return list(actions[0])
 
     def _healthy(self, group: str) -> tuple[str, ...]:

@@ -42,8 +42,8 @@ def event_pages(
             return
         token = page[name]
     raise Transient(
-        f"the log stream {arguments['logGroupName']}/{stream} has not ended after {_MOST_PAGES} "
-        "pages; try again"
+        f"log stream {arguments['logGroupName']}/{stream} returned more than {_MOST_PAGES} pages; "
+        "try again"
     )
 
 
@@ -156,7 +156,7 @@ class TaskLogs:
         """The last lines of a task (the last part of its ARN), or why there are none."""
         prefix = self._options.get("awslogs-stream-prefix")
         if self._driver != "awslogs" or not prefix:
-            return f"(its log is not in CloudWatch Logs: the log driver is {self._driver})"
+            return f"(logs are not in CloudWatch Logs; the log driver is {self._driver})"
         try:
             stream = f"{prefix}/{self._container}/{task}"
             group = self._options["awslogs-group"]
@@ -164,6 +164,6 @@ class TaskLogs:
                 self._logs, stream, oldest_first=False, logGroupName=group, limit=LINES
             )
             lines = (event["message"] for event in next(filter(None, found), ()))
-            return "\n".join(lines) or "(it wrote nothing)"
+            return "\n".join(lines) or "(no log output)"
         except ClientError as error:
-            return f"(its log could not be read: {message(error)})"
+            return f"(could not read the logs: {message(error)})"

@@ -39,21 +39,22 @@ class JsonSecret:
         except ClientError as error:
             self.refuse(
                 f"cannot be read ({code(error)}: {message(error)})",
-                f"create it, or correct {self._key}, and allow the functions to read it",
+                f"check that the secret in {self._key} exists and that the Lambda functions have "
+                "permission to read it",
             )
         try:
             values = json.loads(found.get("SecretString") or "")
         except ValueError:
             values = None  # the error would quote the secret
         if not isinstance(values, dict):
-            self.refuse("holds no JSON object", f"write one with {self.content} into it")
+            self.refuse("is not a JSON object", f"store a JSON object with {self.content}")
         return values
 
     def text(self, values: dict[str, Any], key: str) -> str:
         """Return one value of the secret, which must be a string."""
         value = values[key]
         if not isinstance(value, str):
-            self.refuse(f"has a {key} that is not a string", "write it in quotes")
+            self.refuse(f"has a non-string value for {key}", "put the value in quotes")
         return value
 
     def refuse(self, problem: str, advice: str) -> NoReturn:
@@ -69,7 +70,7 @@ class NodeSecret:
         self._secret = JsonSecret(
             secretsmanager,
             name,
-            whose="the nodes' secret",
+            whose="the node credentials secret",
             key="raft.secret",
             content=SECRET_CONTENT,
         )
@@ -101,14 +102,14 @@ class WebhookSecret:
             self._refuse(f"cannot be read ({code(error)}: {message(error)})")
         text = str(found.get("SecretString") or "").strip()
         if not _is_url(text):
-            self._refuse("holds no https:// URL")
+            self._refuse("does not contain an https:// URL")
         return text
 
     def _refuse(self, problem: str) -> NoReturn:
         raise MissingResource(
-            f"the webhook's secret {self._name} (notifications.slack_secret) {problem}; put the "
-            "URL of an incoming webhook into it, as plain text and nothing else, and allow the "
-            "function Slack to read it"
+            f"the Slack webhook secret {self._name} (notifications.slack_secret) {problem}. The "
+            "secret must contain only the incoming webhook URL, as plain text, and the Slack "
+            "Lambda function needs permission to read it"
         ) from None
 
 

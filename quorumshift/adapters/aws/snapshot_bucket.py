@@ -37,10 +37,12 @@ class SnapshotBucket:
             return location, self._upload(name, pieces)
         except ClientError as error:
             if code(error) == "NoSuchUpload":  # a reply was lost, and S3 had done it
-                raise Transient(f"S3 has forgotten the upload of {location}; try again") from error
+                raise Transient(
+                    f"the S3 multipart upload for {location} no longer exists; try again"
+                ) from error
             raise SnapshotFailed(
-                f"no snapshot was saved: S3 refused {location}: {message(error)} ({code(error)}). "
-                "Deploy the stacks again, so that bucket and permissions are as they should be"
+                f"could not save the snapshot to {location}: {message(error)} ({code(error)}). "
+                "Deploy the stacks again to restore the S3 bucket and its permissions"
             ) from error
 
     def newest(self) -> SavedSnapshot | None:
@@ -76,7 +78,7 @@ class SnapshotBucket:
         try:
             self._s3.delete_object(Bucket=self._bucket, Key=name)
         except ClientError as error:
-            raise SnapshotFailed(f"S3 has not deleted {location}: {message(error)}") from error
+            raise SnapshotFailed(f"could not delete {location}: {message(error)}") from error
 
     def read(self, location: str) -> Iterator[bytes]:
         """See ``ports.SnapshotStore``."""
@@ -88,7 +90,7 @@ class SnapshotBucket:
         try:
             yield from body.iter_chunks(PIECE_BYTES)
         except (BotoCoreError, OSError) as error:
-            raise Transient(f"{location} could not be read to its end: {error}") from error
+            raise Transient(f"the download of {location} was interrupted: {error}") from error
 
     def _upload(self, name: str, pieces: Iterable[bytes]) -> int:
         where = {"Bucket": self._bucket, "Key": name}
@@ -113,8 +115,8 @@ class SnapshotBucket:
 
 def _unreadable(location: str, error: ClientError) -> SnapshotFailed:
     return SnapshotFailed(
-        f"{location} cannot be read: {message(error)} ({code(error)}). Deploy the stacks again, so "
-        "that bucket and permissions are as they should be"
+        f"cannot read {location}: {message(error)} ({code(error)}). Deploy the stacks again to "
+        "restore the S3 bucket and its permissions"
     )
 
 

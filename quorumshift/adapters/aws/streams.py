@@ -80,8 +80,8 @@ class Stream(Generic[T]):
     def _report(self, event: dict[str, Any], error: ValueError) -> None:
         at = datetime.fromtimestamp(event.get("timestamp", 0) / 1000, UTC)
         text = (
-            f"The line of {at:%Y-%m-%d %H:%M:%S} UTC in the log stream {self._group}/{self._name} "
-            f"cannot be read ({str(error)[:200]}), and is left out"
+            f"Skipped an unreadable entry at {at:%Y-%m-%d %H:%M:%S} UTC in log stream "
+            f"{self._group}/{self._name} ({str(error)[:200]})"
         )
         print(one_line(f"quorumshift: {text}"), file=sys.stderr)
 

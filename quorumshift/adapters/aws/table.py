@@ -65,8 +65,8 @@ class DynamoTable:
             return Transient(f"{what}: {error}")
         if action := missing_action(error):
             return TableDenied(
-                f"{what}: the caller lacks {action}; `quorumshift policy on-call` prints what a "
-                "command needs"
+                f"{what}: the caller lacks the {action} permission. Run `quorumshift policy "
+                "on-call` to see the required permissions"
             )
         kind = NoTable if code(error) == "ResourceNotFoundException" else Transient
         return kind(f"{what}: {code(error)}: {message(error)}")

@@ -117,7 +117,10 @@ class Comparison:
         wrong. Empty: they do not."""
         if not (self.majority and set(self.odd) <= set(new)):
             return ""
-        advice = "That copy is the new version's: read its node's log before you deploy it again."
+        advice = (
+            "The affected node runs the new version. Check its logs before you deploy that version "
+            "again."
+        )
         return replace(self, remedy=advice).sentence
 
     @property
@@ -125,19 +128,20 @@ class Comparison:
         """The result for the operator. If the copies differ, it has the safe way out."""
         shown = ". ".join(f"{text[:1].upper()}{text[1:]}" for text in map(str, self.readings))
         if self.agreement is Agreement.UNSUPPORTED:
-            return f"The copies were not compared: {self.what}."
+            return f"The nodes' data was not compared: {self.what}."
         if self.agreement is Agreement.UNKNOWN:
-            return f"The copies cannot be compared now. {shown or self.what}."
+            return f"Cannot compare the nodes' data right now. {shown or self.what}."
         if self.agreement is Agreement.AGREE:
-            return f"The copies of {len(self.members)} members agree in {self.what}."
+            return f"Data matches on {len(self.members)} members (compared {self.what})."
         if not self.majority:
             return (
-                f"The copies differ, and it is not known which is right. {shown}. Stop no node: "
-                "save each one's data, and find out which one has every write."
+                "The nodes' data differs, and there is no majority to show which copy is correct. "
+                f"{shown}. Do not stop any node. Back up each node's data, then find out which "
+                "copy has all the writes."
             )
         return (
-            f"The copy of {and_list(self.odd)} differs from the majority's. {shown}. "
-            f"{self.remedy or 'Replace that node first, while another one leads.'}"
+            f"The data on {and_list(self.odd)} differs from the majority. {shown}. "
+            f"{self.remedy or 'Replace that node first, while another node is the leader.'}"
         )
 
 
@@ -172,7 +176,7 @@ def cannot_tell_now(why: str) -> Comparison:
     return Comparison(Agreement.UNKNOWN, why)
 
 
-def can_never_tell(why: str = "this kind of server offers nothing to compare") -> Comparison:
+def can_never_tell(why: str = "this server type does not support data comparison") -> Comparison:
     """Return the comparison of servers that offer nothing to compare, or not with these rights."""
     return Comparison(Agreement.UNSUPPORTED, why)
 
@@ -191,6 +195,6 @@ def kept_by_alarm(seen: ClusterObservation, node: Node) -> str:
     where = {one.raft_id: one.address for one in seen.nodes}
     who = and_list(sorted(where.get(one, f"member {one}") for one in named))
     return (
-        f"The server's alarm calls the copy of {who} damaged, so {node.address} stays. Replace the "
-        "damaged member, then clear the alarm."
+        f"A server alarm reports corrupt data on {who}, so {node.address} will not be removed. "
+        "Replace the corrupt member, then clear the alarm."
     )

@@ -34,12 +34,12 @@ from quorumshift.domain.cluster.policy import (
     LimitedContract,
     Policy,
 )
-from quorumshift.domain.text import and_list, comma_list
+from quorumshift.domain.text import and_list, comma_list, counted
 
 _TRUSTED = (Membership.CONFIRMED, Membership.DECLARED)
 _PIECED_TOGETHER = (
-    "The member list is inferred, as allow_inferred permits. A member that does not answer "
-    "may be missing from it."
+    "The member list is inferred (raft.allow_inferred is set), so it may not include members that "
+    "did not respond."
 )
 
 
@@ -70,15 +70,15 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     members = [node for node in observation.nodes if node.role is not RaftRole.NON_MEMBER]
     terms = [node.report.term for node in members if node.report]
     if not terms:
-        return ClusterHealth(None, None, "No member answers.", (), {})
+        return ClusterHealth(None, None, "No member responded.", (), {})
     term = max(terms)
     claims = [node for node in members if _follows(node, node, term)]
     if len(claims) > 1:
         who = comma_list(node.address for node in claims)
         why_leaderless = (
-            f"{len(claims)} nodes say that they lead in term {term} ({who}). During an election "
-            "this passes at once. If it stays, one of them belongs to another cluster: find out "
-            "which."
+            f"{len(claims)} nodes claim to be the leader in term {term} ({who}). This can happen "
+            "briefly during an election. If it persists, check which of them belongs to a "
+            "different cluster."
         )
         return ClusterHealth(term, None, why_leaderless, (), {})
     if not claims:
@@ -89,13 +89,13 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     if leader.role is not RaftRole.VOTER or len(followers) < quorum(len(voters)):
         unreachable = [node.address for node in voters if node.report is None]
         why = (
-            f"no answer from {comma_list(unreachable)}"
+            f"no response from {comma_list(unreachable)}"
             if unreachable
             else "an election may be in progress"
         )
         why_leaderless = (
-            f"{leader.address} leads in term {term}, but only {len(followers)} of {len(voters)} "
-            f"voters follow it: {why}."
+            f"{leader.address} is the leader in term {term}, but only {len(followers)} of "
+            f"{len(voters)} voters are following it ({why})."
         )
         return ClusterHealth(term, None, why_leaderless, (), {})
     complaints = {
@@ -107,7 +107,7 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
 
 def _readiness(nodes: Sequence[Node]) -> ClusterHealth:
     """A declared node is healthy by its own word, with a leader or without."""
-    said = {n.address: n.report.complaint if n.report else "does not answer" for n in nodes}
+    said = {n.address: n.report.complaint if n.report else "did not respond" for n in nodes}
     ready = tuple(node for node in nodes if not said[node.address])
     leader = next((node for node in ready if _follows(node, node, 0)), None)
     return ClusterHealth(None, leader, "", ready, {at: why for at, why in said.items() if why})
@@ -134,30 +134,30 @@ def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) 
     if node.stopping:
         return "is being stopped by AWS"
     if report is None:
-        return node.other_cluster or "does not answer"
+        return node.other_cluster or "did not respond"
     if leader.report is None:
-        raise ValueError(f"{leader.address} leads without a report")
+        raise ValueError(f"the leader {leader.address} did not report its status")
     if report.complaint:
         return report.complaint
     if report.term != leader.report.term:
-        return f"is in term {report.term}, the leader in {leader.report.term}"
+        return f"is in term {report.term} while the leader is in term {leader.report.term}"
     if report.leader != leader.raft_id:
-        return "does not follow the leader"
+        return "is not following the leader"
     if report.learns and node.role is RaftRole.VOTER:
-        return "does not know yet that it votes"
+        return "has not yet applied its promotion to voter"
     lag = lag_of(node, leader)
     if lag > policy.trailing_entries:
-        return f"is {lag:,} entries behind, {policy.trailing_entries:,} are allowed"
+        return f"is {lag:,} log entries behind (limit {policy.trailing_entries:,})"
     known = frozenset(voter.raft_id for voter in voters if voter.raft_id is not None)
     if report.voters is not None and report.voters != known:
-        return "knows other voters than the member list has"
+        return "reports voters that do not match the member list"
     return ""
 
 
 def lag_of(node: Node, leader: Node) -> int:
     """How many entries a member is behind the leader. Both must have answered."""
     if node.report is None or leader.report is None:
-        raise ValueError(f"{node.address} or {leader.address} did not answer")
+        raise ValueError(f"{node.address} or {leader.address} did not respond")
     return max(0, leader.report.last_index - node.report.last_index)
 
 
@@ -173,7 +173,7 @@ def membership_problems(
     if observation.membership is Membership.INFERRED and limited_nodes(observation):
         return (*reasons, " ".join(explain_missing_list(observation, contract)))
     source = {
-        Membership.LOCAL: "it is one member's own view, which may be old",
+        Membership.LOCAL: "it comes from a single member and may be out of date",
         Membership.INFERRED: "it is inferred, because this service cannot list its members",
         Membership.UNKNOWN: "no node returned it",
     }[observation.membership]
@@ -187,7 +187,7 @@ def alarms(observation: ClusterObservation) -> tuple[str, ...]:
         for alarm in node.report.alarms if node.report else ():
             reported.setdefault(alarm, []).append(node.address)
     return tuple(
-        f"The cluster does not take every write: {alarm} (reported by {comma_list(who)})."
+        f"The cluster is rejecting some writes: {alarm} (reported by {comma_list(who)})."
         for alarm, who in reported.items()
     )
 
@@ -216,8 +216,8 @@ def _no_leader(members: Sequence[Node], term: int) -> str:
         for node in members
         if node.report and node.report.leader == node.raft_id
     ]
-    text = f"No node leads in term {term}: an election is in progress."
-    return f"{text} {comma_list(stale)} led in an earlier term." if stale else text
+    text = f"There is no leader in term {term}; an election is in progress."
+    return f"{text} Previous leader: {comma_list(stale)}." if stale else text
 
 
 def _allowed(observation: ClusterObservation, policy: Policy) -> bool:
@@ -312,24 +312,24 @@ def steady(
     if later.decision is not Decision.PROCEED:
         return later
     if earlier.decision is not Decision.PROCEED:
-        reason = f"The cluster is healthy, but {_seconds(first, second)} ago it was not:"
+        reason = f"The cluster is healthy now, but was unhealthy {_seconds(first, second)} ago:"
         return Verdict(Decision.WAIT, (reason, *earlier.reasons), later.evidence)
     before, after = earlier.evidence, later.evidence
     reasons = []
     if (before.leader, before.term) != (after.leader, after.term) and not second.declared:
         reasons.append(
-            f"Leadership moved from {before.leader} (term {before.term}) to {after.leader} "
-            f"(term {after.term}) between two polls; wait until it stays."
+            f"The leader changed from {before.leader} (term {before.term}) to {after.leader} (term "
+            f"{after.term}) since the last poll. Wait for the cluster to stabilize."
         )
     if before.voters != after.voters:
         reasons.append(
             f"The voters changed from {comma_list(before.voters)} to {comma_list(after.voters)} "
-            "between two polls; wait until they stay."
+            "since the last poll. Wait for the cluster to stabilize."
         )
     if second.at - first.at < 0.9 * policy.stabilisation_seconds:
         reasons.append(
-            f"The two polls are {_seconds(first, second)} apart, the policy requires "
-            f"at least {policy.stabilisation_seconds:g} s; poll again."
+            f"The cluster has been observed for only {_seconds(first, second)} "
+            f"({policy.stabilisation_seconds:g} s required), so another poll is needed."
         )
     if reasons:
         return Verdict(Decision.WAIT, tuple(reasons), after)
@@ -373,7 +373,10 @@ def _judge(
     contract: LimitedContract,
 ) -> tuple[Decision, tuple[str, ...]]:
     if not observation.nodes:
-        text = "No node of the service was found. Check that its tasks run, then start again."
+        text = (
+            "No nodes were found for this service. Check that its tasks are running, then try "
+            "again."
+        )
         return Decision.ABORT, (text,)
     if stops := (*observation.unsupported, *alarms(observation)):
         return Decision.ABORT, stops
@@ -397,15 +400,15 @@ def _judge_voters(
         whole = len(health.healthy) >= max(len(voters), observation.desired)
         return Decision.PROCEED if whole else Decision.WAIT, (readiness_text(observation, health),)
     if not voters:
-        return Decision.ABORT, ("The member list holds no voter. Restore the cluster first.",)
+        return Decision.ABORT, ("The member list has no voters. Restore the cluster first.",)
     if health.leader is None:
         return _judge_without_leader(voters, health)
     reasons = []
     if len(voters) < policy.minimum_voters:
         count = "1 voter" if len(voters) == 1 else f"{len(voters)} voters"
         reasons.append(
-            f"The cluster has {count} ({comma_list(n.address for n in voters)}), the "
-            f"policy requires at least {policy.minimum_voters}. Add voters, then start again."
+            f"The cluster has {count} ({comma_list(n.address for n in voters)}), but "
+            f"raft.minimum_voters is {policy.minimum_voters}. Add voters, then try again."
         )
     tolerance = health.tolerance(len(voters))
     if tolerance >= policy.tolerance and not reasons:
@@ -427,8 +430,9 @@ def _judge_without_leader(
     if len(voters) - len(unreachable) >= quorum(len(voters)):
         return Decision.WAIT, (health.why_leaderless,)
     text = (
-        f"{_count(len(unreachable), len(voters))} not answer ({comma_list(unreachable)}): "
-        f"there is no quorum of {quorum(len(voters))}. Bring them back, then start again."
+        f"{len(unreachable)} of {len(voters)} voters did not respond ({comma_list(unreachable)}), "
+        f"so there is no quorum ({quorum(len(voters))} required). Restore those voters, then try "
+        "again."
     )
     return Decision.ABORT, (text,)
 
@@ -443,35 +447,36 @@ def _shortage_text(
     voters: Sequence[Node], health: ClusterHealth, tolerance: int, policy: Policy
 ) -> str:
     total = len(voters)
-    required = f"the policy requires {policy.tolerance}"
-    seen = f"tolerance is {tolerance}" if tolerance >= 0 else "the quorum is lost"
+    required = f"(raft.tolerance is {policy.tolerance})"
+    seen = (
+        f"the cluster can tolerate {counted(tolerance, 'failure')}"
+        if tolerance >= 0
+        else "the quorum is lost"
+    )
     if not health.complaints:
-        return f"All {total} voters are healthy: {seen}, {required}. Add voters, then start again."
+        return f"All {total} voters are healthy, but {seen} {required}. Add voters, then try again."
     unreachable = [node.address for node in voters if node.report is None]
     if len(unreachable) == len(health.complaints):
         them = "it" if len(unreachable) == 1 else "them"
         return (
-            f"{_count(len(unreachable), total)} not answer ({comma_list(unreachable)}): "
-            f"{seen}, {required}. Bring {them} back, then start again."
+            f"{len(unreachable)} of {total} voters did not respond ({comma_list(unreachable)}), so "
+            f"{seen} {required}. Restore {them}, then try again."
         )
     complaints = "; ".join(f"{address} {text}" for address, text in health.complaints.items())
     unhealthy = len(health.complaints)
     be = "is" if unhealthy == 1 else "are"
-    return f"{unhealthy} of {total} voters {be} not healthy ({complaints}): {seen}, {required}."
+    return f"{unhealthy} of {total} voters {be} unhealthy ({complaints}), so {seen} {required}."
 
 
 def _healthy_text(
     voters: Sequence[Node], health: ClusterHealth, tolerance: int, policy: Policy
 ) -> str:
-    leader = health.leader.address if health.leader else "nobody"
+    leader = health.leader.address if health.leader else "none"
     return (
-        f"{len(health.healthy)} of {len(voters)} voters are healthy under {leader} in term "
-        f"{health.term}: tolerance is {tolerance}, the policy requires {policy.tolerance}."
+        f"{len(health.healthy)} of {len(voters)} voters are healthy (leader {leader}, term "
+        f"{health.term}). The cluster can tolerate {counted(tolerance, 'failure')} "
+        f"({policy.tolerance} required)."
     )
-
-
-def _count(some: int, total: int) -> str:
-    return f"{some} of {total} voters {'does' if some == 1 else 'do'}"
 
 
 def _seconds(first: ClusterObservation, second: ClusterObservation) -> str:
@@ -489,7 +494,7 @@ def termination_guard(observation: ClusterObservation, stopping: Colour, policy:
     evidence = evidence_of(observation, health)
     problems = membership_problems(observation, policy)
     if not observation.nodes:
-        return Verdict(Decision.ABORT, ("No node of the service was found.",), evidence)
+        return Verdict(Decision.ABORT, ("No nodes were found for this service.",), evidence)
     if stops := (*observation.unsupported, *alarms(observation)):
         return Verdict(Decision.ABORT, stops, evidence)
     if problems or health.leader is None:
@@ -502,28 +507,35 @@ def termination_guard(observation: ClusterObservation, stopping: Colour, policy:
         evidence, healthy=tuple(node.address for node in staying), tolerance=tolerance
     )
     where = (
-        f"Without {stopping}, {len(staying)} of {len(voters)} voters stay healthy "
-        f"({comma_list(evidence.healthy)}); the quorum is {evidence.quorum}"
+        f"Stopping {stopping} would leave {len(staying)} of {len(voters)} voters healthy "
+        f"({comma_list(evidence.healthy)}; {evidence.quorum} required)"
     )
     reasons = []
     if tolerance < 0:
         reasons.append(
-            f"{where}: it would be lost. Keep {stopping} until its votes are handed over."
+            f"{where}, so the quorum would be lost. Keep {stopping} running until its votes are "
+            "handed over."
         )
     elif tolerance < policy.tolerance:
         reasons.append(
-            f"{where}: tolerance would be {tolerance}, the policy requires {policy.tolerance}."
+            f"{where}. The cluster could then tolerate {counted(tolerance, 'failure')}, but "
+            f"raft.tolerance is {policy.tolerance}."
         )
     if len(staying) < policy.minimum_voters:
         reasons.append(
-            f"Without {stopping}, {len(staying)} healthy voters are left, the policy requires "
-            f"at least {policy.minimum_voters}."
+            f"Stopping {stopping} would leave {counted(len(staying), 'healthy voter')}, but "
+            f"raft.minimum_voters is {policy.minimum_voters}."
         )
     if health.leader.colour is stopping:
-        reasons.append(f"{health.leader.address} leads and is {stopping}: move leadership first.")
+        reasons.append(
+            f"The leader {health.leader.address} is a {stopping} task. Transfer leadership first."
+        )
     if reasons:
         return Verdict(Decision.ABORT, tuple(reasons), evidence)
-    well = f"{where}, {health.leader.address} leads, tolerance is {tolerance}: {stopping} may stop."
+    well = (
+        f"{where}. The leader is {health.leader.address} and the cluster could tolerate "
+        f"{counted(tolerance, 'failure')}, so it is safe to stop {stopping}."
+    )
     return Verdict(Decision.PROCEED, (well,), evidence)
 
 
@@ -557,11 +569,11 @@ def explain_missing_list(
 ) -> tuple[str, str]:
     """Why limited nodes make the member list unreliable, and what the operator can do about it."""
     nodes = limited_nodes(observation)
-    speak = "speaks" if len(nodes) == 1 else "speak"
+    speak = "uses" if len(nodes) == 1 else "use"
     missing = f"({', '.join(contract.lacks)} missing)"
     return (
         f"{and_list(nodes)} {speak} {contract.name}, which does not return the member list "
-        f"{missing}: the list is inferred and cannot be verified.",
-        "Deploy a version that returns it first, with allow_inferred in the policy for that one "
-        f"deployment: {contract.page}.",
+        f"{missing}. The list is inferred and cannot be verified.",
+        "First deploy a version that returns the member list, with raft.allow_inferred set for "
+        f"that deployment only. See {contract.page}.",
     )

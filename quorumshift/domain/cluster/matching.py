@@ -31,12 +31,13 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.text import and_list
 
 _NOT_OUR_VOTER = (
-    "{} votes and answers, but is no task of the service. Unless you add its service to "
-    "cluster.services, make it a learner, or remove it from the Raft configuration."
+    "{} is an active voter but is not one of this service's tasks. Add its ECS service to "
+    "cluster.services, make it a learner, or remove it from the member list."
 )
 _REPLICA_AS_TASK = (
-    "{} is labelled as a read replica, but a task of the service has that address, and tasks get "
-    "votes. Remove that member from the Raft configuration, and run replicas as another service."
+    "{} is labelled as a read replica, but the address belongs to one of this service's tasks, "
+    "which are meant to be voters. Remove the member from the member list, and run read replicas "
+    "in a separate service."
 )
 CALM_SECONDS = 600.0
 """How long after a scale-in additional tasks wait for their votes."""
@@ -109,11 +110,11 @@ def _learner_slots_taken(replicas: Sequence[str], in_all: int | None) -> list[st
     """Why no task could get a vote, if learners that run elsewhere take every learner slot."""
     if in_all is None or len(replicas) < in_all:
         return []
-    does, them = ("learns", "it") if len(replicas) == 1 else ("learn", "them")
+    does, them = ("is a learner", "it") if len(replicas) == 1 else ("are learners", "them")
     return [
-        f"{and_list(replicas)} {does} outside the service, and this Raft takes no more than "
-        f"{in_all} at a time. So no task can get the vote of a lost one: remove {them} from the "
-        'Raft configuration, or see "Which clusters fit" in docs/reference/guarantees.md.'
+        f"{and_list(replicas)} {does} outside this service, and the server's learner limit is "
+        f"{in_all}, so no new task can join to replace a failed voter. Remove {them} from the "
+        'member list, or see "Which clusters fit" in docs/reference/guarantees.md.'
     ]
 
 
@@ -169,8 +170,8 @@ def _members_at_one_address(view: RaftView) -> list[str]:
     for member in view.members:
         listed.setdefault(member.address, []).append(member.raft_id)
     return [
-        f"The members {and_list(ids)} are listed at the same address, {address}, but only one can "
-        "be there. Find out which one, and remove the others from the member list."
+        f"Members {and_list(ids)} have the same address, {address}. Check which member is running "
+        "there, and remove the others from the member list."
         for address, ids in sorted(listed.items())
         if len(ids) > 1
     ]
@@ -185,14 +186,14 @@ def _members_elsewhere(view: RaftView) -> list[str]:
         )
         if len(claims) > 1:
             found.append(
-                f"{and_list(claims)} each say that they are member {member.raft_id}. Find out "
-                "which one is, and stop the others."
+                f"{and_list(claims)} report the same member ID, {member.raft_id}. Check which node "
+                "is the real member, and stop the others."
             )
         elif claims and claims[0] != member.address:
             found.append(
-                f"{claims[0]} says that it is member {member.raft_id}, but the member list has "
-                f"this member at {member.address}, and the others look for it there. Correct the "
-                "address in the member list, or replace the task."
+                f"{claims[0]} reports member ID {member.raft_id}, but that member is listed at "
+                f"{member.address}, so its peers connect to the wrong address. Correct the address "
+                "in the member list, or replace the task."
             )
     return found
 
@@ -202,8 +203,8 @@ def _tasks_at_one_address(tasks: Sequence[Task]) -> list[str]:
     for task in tasks:
         shared.setdefault(task.address, []).append(task.arn)
     return [
-        f"The tasks {and_list(arns)} have the same address, {address}, so nobody can tell which of "
-        "them answers. Give each task its own address (network mode awsvpc)."
+        f"Tasks {and_list(arns)} share the address {address}, so quorumshift cannot tell them "
+        "apart. Use the awsvpc network mode to give each task its own address."
         for address, arns in sorted(shared.items())
         if len(arns) > 1
     ]
@@ -212,7 +213,8 @@ def _tasks_at_one_address(tasks: Sequence[Task]) -> list[str]:
 def _nodes_of_unclear_clusters(nodes: Sequence[Node]) -> list[str]:
     """Nodes of another cluster that are not green: that cluster may be the service's own."""
     return [
-        f"{node.address} {node.other_cluster}. It is unclear which cluster is the service's."
+        f"{node.address} {node.other_cluster}. Cannot determine which cluster belongs to this "
+        "service."
         for node in nodes
         if node.other_cluster and node.colour is not Colour.GREEN
     ]

@@ -128,9 +128,9 @@ class RaftMember:
     def why_not_located(self) -> str:
         """The warning for a member that is listed by a host name, and is unreachable."""
         return (
-            f"Member {self.raft_id} is listed at {self.address[:160]!r}, which is "
-            "not an IP address, and does not answer. So nobody can tell whether its task is "
-            "gone. Bring it back, or remove it; list members by IP address."
+            f"Member {self.raft_id} did not respond. It is listed at {self.address[:160]!r}, which "
+            "is not an IP address, so quorumshift cannot check whether its task has stopped. "
+            "Restore or remove the member, and use IP addresses in the member list."
         )
 
 

@@ -71,9 +71,9 @@ class Policy:
 class LimitedContract:
     """The words for messages about nodes with limited capabilities (``NodeCapabilities``)."""
 
-    name: str = "a contract"
+    name: str = "an API"
     """The name of the protocol that these nodes speak."""
-    lacks: tuple[str, ...] = ("the removal of members", "the transfer of leadership")
+    lacks: tuple[str, ...] = ("member removal", "leadership transfer")
     """The calls that are missing from it."""
     page: str = "docs/blue-green/handover.md"
     """The page that says what to do about it."""

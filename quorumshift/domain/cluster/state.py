@@ -131,7 +131,7 @@ def parse_cluster_state(value: Any) -> ClusterState:
     _check_unique("address", (node.address for node in nodes))
     _check_unique("raftId", (node.raft_id for node in nodes if node.raft_id is not None))
     if len(nodes) > MOST_NODES or not 0 <= state.cluster.desired <= MOST_NODES:
-        raise ValueError(f"a service has at most {MOST_NODES} tasks here")
+        raise ValueError(f"at most {MOST_NODES} tasks per service are supported")
     return state
 
 
@@ -139,7 +139,7 @@ def _check_unique(key: str, values: Iterable[str]) -> None:
     known = set()
     for value in values:
         if value in known:
-            raise ValueError(f"two nodes have the {key} {value!r}")
+            raise ValueError(f"two nodes have the same {key}, {value!r}")
         known.add(value)
 
 

@@ -70,18 +70,21 @@ def parse_metric(text: str) -> Metric:
     to write."""
     words = shlex.split(text)
     if len(words) < 3:
-        raise ValueError(f'write namespace, name and statistic: "{BALANCER} RequestCount Sum"')
+        raise ValueError(
+            f'expected a namespace, metric name and statistic, such as "{BALANCER} RequestCount '
+            'Sum"'
+        )
     namespace, name, statistic, *pairs = words
     if not _STATISTIC.fullmatch(statistic):
         known = "Average, Sum, Minimum, Maximum, SampleCount, p99 or tm99"
-        raise ValueError(f"{statistic} is no statistic; write one like {known}")
+        raise ValueError(f"{statistic} is not a valid statistic; use one such as {known}")
     dimensions = {}
     for pair in pairs or (_OF_A_GROUP if namespace == BALANCER else ()):
         dimension, _, value = pair.partition("=")
         if not dimension or not value:
-            raise ValueError(f"{pair} is no dimension; write NAME=VALUE")
+            raise ValueError(f"{pair} is not a valid dimension; use NAME=VALUE")
         if set(re.findall(r"\{.*?\}", value)) - set(PLACEHOLDERS):
-            raise ValueError(f"{value} may only hold {', '.join(PLACEHOLDERS)}")
+            raise ValueError(f"{value} can only use the placeholders {', '.join(PLACEHOLDERS)}")
         dimensions[dimension] = value
     return Metric(namespace, name, statistic, dimensions)
 
@@ -100,12 +103,15 @@ class Condition:
         nodes = ast.walk(self._tree)
         self.names = sorted({ast.unparse(one) for one in nodes if isinstance(one, ast.Attribute)})
         if not isinstance(self._tree, ast.Compare) or not any(map(is_green, self.names)):
-            raise ValueError('compare a metric of green: "green.time <= 1.5 * blue.time"')
+            raise ValueError(
+                'expected a comparison that uses a green metric, such as "green.time <= 1.5 * '
+                'blue.time"'
+            )
         if filled := {name.split(".")[0] for name in self.names} - _needed(self._tree):
             colour = min(filled)
             raise ValueError(
-                f"use a metric of {colour} outside FILL too, such as its requests: without one, "
-                "nobody can tell a minute without errors from a minute without data"
+                f"use at least one {colour} metric outside FILL, such as the request count. "
+                "Otherwise a minute with no data looks the same as a minute with no errors"
             )
 
     def holds(self, values: Values) -> bool | None:
@@ -153,8 +159,8 @@ def _value(node: ast.expr, values: Values) -> float | None:
             asked, then, otherwise = (_value(part, values) for part in parts)
             return None if asked is None else then if asked else otherwise
     raise ValueError(
-        f"{ast.unparse(node)} is not known; use green.NAME, blue.NAME, {PERCENT}, numbers, "
-        "+ - * / < <= > >=, FILL(a, b) and IF(a, b, c)"
+        f"{ast.unparse(node)} is not supported; use green.NAME, blue.NAME, {PERCENT}, numbers, + - "
+        "* / < <= > >=, FILL(a, b) and IF(a, b, c)"
     )
 
 
@@ -279,17 +285,22 @@ def judge(
     for end in range(check.minutes, len(minutes) + 1):
         row = minutes[end - check.minutes : end]
         if not any(one.good for one in row):
-            return Answer(False, f"not true for {check.minutes} min: {_told(check, row[-1])}"), good
+            return Answer(
+                False,
+                f"the condition was false for {check.minutes} min: {_told(check, row[-1])}",
+            ), good
         if all(one.good for one in row):
             good = LastGood(row[-1].at, waited) if row[-1].at > good.minute else good
             yes = row[-1] if row[0].at >= step.at else None
     silent = [name for name in condition.names if not series.get(name)]
-    missing = f"no data for {', '.join(silent)}" if silent else "no whole minute has all values"
-    why = unread or (f"last seen: {_told(check, minutes[-1])}" if minutes else missing)
+    missing = (
+        f"no data for {', '.join(silent)}" if silent else "no full minute has data for every metric"
+    )
+    why = unread or (f"last evaluated: {_told(check, minutes[-1])}" if minutes else missing)
     hook_waits = step.percent == _ALL and yes is None
     most = check.minutes + LATE_MINUTES
     if waited - (step.waited if hook_waits else good.waited) >= most * 60:
-        return Answer(False, f"no yes within {most} min, which counts as no: {why}"), good
+        return Answer(False, f"the condition was not met within {most} min ({why})"), good
     return Answer(True, _told(check, yes)) if yes else Answer(None), good
 
 
@@ -331,4 +342,4 @@ def _row(series: Series, at: float) -> dict[str, float]:
 
 def _told(check: Comparison, minute: _Minute) -> str:
     values = ", ".join(f"{name} = {value:.6g}" for name, value in minute.values.items())
-    return f"{check.holds}, with {values}"
+    return f"{check.holds}, where {values}"

@@ -108,7 +108,7 @@ def approval_of(checks: Iterable[HookResult], pause: Pause | None = None) -> App
 
 def asking(found: HookResult, question: str, test_url: str = "") -> HookResult:
     """Add the request for an approval to the result of the hook before the traffic shift."""
-    reason = f"{found.reason} After that, it needs an approval: `quorumshift approve`."
+    reason = f"{found.reason} Approval is required to continue: run `quorumshift approve`."
     asked = {TRAFFIC.asks: question} | ({_TEST_URL: test_url} if test_url else {})
     return replace(found, reason=reason, evidence={**found.evidence, **asked})
 
@@ -116,7 +116,7 @@ def asking(found: HookResult, question: str, test_url: str = "") -> HookResult:
 def asking_for_handover(question: str, at: float) -> HookResult:
     """Build the record that the handover's approval was requested ``at`` (epoch seconds). It is not
     named after the hook, because the first result with that name counts as the handover's."""
-    reason = "Green has all users. The handover needs an approval: `quorumshift approve`."
+    reason = "All traffic is on green. To start the handover, run `quorumshift approve`."
     evidence = {HANDOVER.asks: question, _UNTIL: at + HANDOVER_MINUTES * 60}
     return HookResult("BeforeHandover", True, reason, evidence)
 

@@ -13,8 +13,8 @@ ROLLBACK_EVENTS = ("DEPLOYMENT_FAILURE", "DEPLOYMENT_STOP_ON_ALARM", "DEPLOYMENT
 MOST_ALARMS = 10
 """How many alarms CodeDeploy can watch (CodeDeploy API Reference, AlarmConfiguration)."""
 TOO_MANY_ALARMS = (
-    "combine the team's alarms in a composite alarm (`aws cloudwatch put-composite-alarm`), and "
-    "name that in their place"
+    "combine your alarms into a composite alarm (`aws cloudwatch put-composite-alarm`) and list "
+    "that alarm instead"
 )
 ON_DEMAND, SPOT = "FARGATE", "FARGATE_SPOT"
 """Fargate's capacity providers. AWS may take the capacity of the second one back at any time."""

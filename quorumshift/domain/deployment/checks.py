@@ -64,10 +64,10 @@ def read_answer(text: str) -> Answer:
     try:
         said = json.loads(text)
     except ValueError:
-        return Answer(None, shortened(f"its answer is not JSON: {text}"))
+        return Answer(None, shortened(f"the response is not valid JSON: {text}"))
     ok = said.get("ok") if isinstance(said, dict) else None
     if not isinstance(ok, bool):
-        return Answer(None, shortened(f'its answer has no "ok" that is true or false: {text}'))
+        return Answer(None, shortened(f'the response has no boolean "ok" field: {text}'))
     return Answer(ok, shortened(str(said.get("reason") or "")))
 
 
@@ -84,24 +84,24 @@ def counted(answer: Answer, seconds: int, *, late: bool) -> Answer:
     """Turn the last response into a pass or a failure once the check's ``seconds`` are over.
     ``late``: the response came after that."""
     if answer.ok is None:
-        why = f"no answer within {seconds} s, which counts as no: {answer.reason}"
+        why = f"no valid response within {seconds} s ({answer.reason})"
         return Answer(False, why)
     if answer.ok and late:
-        return Answer(False, f"yes, but not within {seconds} s")
-    return answer if answer.ok or answer.reason else Answer(False, "it gave no reason")
+        return Answer(False, f"the check returned ok only after its {seconds} s timeout")
+    return answer if answer.ok or answer.reason else Answer(False, "no reason was returned")
 
 
 def judged(so_far: HookResult, said: Mapping[str, Answer], green: float) -> HookResult:
     """Add the results of the team's checks to ``so_far``, a passed hook result. ``said``: name →
     result. ``green``: its share of the traffic, in percent."""
-    place = f" with {green:g} % of the traffic on green" if green else ""
+    place = f" with {green:g}% of traffic on green" if green else ""
     rows = [{"name": name, "ok": one.ok, "reason": one.reason} for name, one in said.items()]
     evidence = {**so_far.evidence, _SAID: rows, **at_step(green)}
     for name, one in said.items():
         if not one.ok:
             reason = f'your check "{name}" failed{place}: {one.reason}'
             return replace(so_far, passed=False, reason=reason, evidence=evidence)
-    reason = f"{so_far.reason} Your own checks passed{place}: {', '.join(said)}."
+    reason = f"{so_far.reason} Your checks passed{place}: {', '.join(said)}."
     return replace(so_far, reason=reason.strip(), evidence=evidence)
 
 

@@ -17,17 +17,18 @@ from quorumshift.names import kebab
 
 OF_CODEDEPLOY = "CODE_DEPLOY"
 ROLLS = (
-    'It has rolling deployments: set deployment.engine = "rolling" (docs/blue-green/adopting.md)'
+    'The service uses rolling deployments, so set deployment.engine = "rolling" (see '
+    "docs/blue-green/adopting.md)"
 )
 """What to do about a service of ECS that names no second target group."""
 LEFT_BEHIND = (
-    "a deployment does not move it, so its users would get 503; let it redirect to the production "
-    "listener, or delete it"
+    "deployments do not update this route, so its clients would get 503 errors. Redirect it to the "
+    "production listener, or delete it"
 )
 """What to do about a further listener or rule that forwards to the two target groups."""
 SHARED_LISTENER = (
-    "with CodeDeploy, quorumshift follows only a listener's default action; give the service a "
-    "listener of its own, and name it in the deployment group and in [adopt]"
+    "with CodeDeploy, quorumshift supports only a listener's default action. Create a dedicated "
+    "listener for the service, and set it in the deployment group and in [adopt]"
 )
 _CONTROLLER = {"type": "ECS"}
 _SERVES, _OTHER = "targetGroupArn", "alternateTargetGroupArn"
@@ -61,14 +62,14 @@ class ExistingService:
         than the one that our checks and alarms watch."""
         balancers = _serving(service).get("loadBalancers") or ()
         if len(balancers) != 1:
-            raise _refused(f"has {len(balancers)} load balancers; give it exactly one")
+            raise _refused(f"has {len(balancers)} load balancers, but exactly one is required")
         (balancer,) = balancers
         has = balancer.get("advancedConfiguration") or {}
         if not (has or is_of_codedeploy(service)):
-            raise _refused(f"names no second target group. {ROLLS}")
+            raise _refused(f"has no alternate target group. {ROLLS}")
         for group in (balancer[_SERVES], has.get(_OTHER)):
             if group and group not in self.groups:
-                raise _refused(f"uses the target group {group}; name it in [adopt]")
+                raise _refused(f"uses target group {group}, which must be listed in [adopt]")
         wanted = {
             **balancer,
             "advancedConfiguration": {
@@ -99,8 +100,8 @@ class ExistingService:
         lost = [name for name in watching(has) if name not in self.alarms]
         if lost and its_own == before:
             raise _refused(
-                f"would no longer be watched by {', '.join(lost)}; add that to `[alarms] own`, and "
-                "deploy the stack again"
+                f"would no longer be monitored by {', '.join(lost)}. List each alarm in `[alarms] "
+                "own`, then deploy the stack again"
             )
         breaker = has.get("deploymentCircuitBreaker") or {}
         return {
@@ -150,13 +151,16 @@ def _rule(named: str | None, listener: str, rules: Rules) -> str:
     listener, so its default rule need not be the one."""
     if named:
         if listener_of(named) != listener:
-            raise _refused(f"uses the rule {named}, which is not of {listener}; correct [adopt]")
+            raise _refused(
+                f"uses listener rule {named}, which does not belong to {listener}. Correct the "
+                "[adopt] section"
+            )
         return named
     found = rules(listener)
     if len(found) != 1:
         raise _refused(
-            f"gets requests from {len(found)} rules of {listener}; let exactly one forward to its "
-            "target groups, which may be the default action"
+            f"receives traffic from {len(found)} rules on {listener}. Exactly one rule (or the "
+            "default action) must forward to its target groups"
         )
     return found[0]
 

@@ -115,7 +115,10 @@ def unread_text(words: Sequence[str]) -> str:
     if not words:
         return ""
     listed = " ".join(words)
-    return f"; its mark has words that this version does not know: {listed}; update the command"
+    return (
+        f". The deployment has options that this version does not recognize ({listed}); upgrade "
+        "the quorumshift CLI"
+    )
 
 
 def _number(prefix: str, words: Sequence[str]) -> int | None:

@@ -38,27 +38,31 @@ class Percentages:
         desired, (fewest, most), surplus = self._desired, self._tasks, self._surplus
         seen = f"{self._set}: {fewest} to {most} tasks"
         if desired and surplus <= 0 and fewest >= desired:
-            why = "ECS can neither start a task nor stop one, so a deployment never ends"
+            why = "ECS cannot start or stop any task, so a deployment would never finish"
         elif surplus > 1 and self.beside:
             why = (
-                f"ECS protects none of {surplus} new nodes, so a rollback would stop them together"
+                f"ECS cannot protect the {surplus} extra nodes, so a rollback would stop them all "
+                "at once"
             )
         elif surplus > 0 and self.static and not self.beside:
-            why = "the new task would run beside the old one, under the same id"
+            why = "the old and new tasks would run at the same time with the same member ID"
             why = why if desired == 1 else "each service would start nodes that ECS cannot protect"
         elif desired and 2 * surplus >= self.voters and self.votes_by_itself:
             # A rollback stops s new voters and starts s more, beside the N that are locked.
             why = (
-                "new tasks vote by themselves, and with so many of them the locked voters would be "
-                "no quorum in a rollback"
+                "new tasks become voters automatically, and a rollback would add so many that the "
+                "locked voters would no longer form a quorum"
             )
         else:
             return Finding("percentages", seen)
         low, high = self._safe()
         fix = f"set minimumHealthyPercent to {low} and maximumPercent to {high}"
         if self._rebalances(high):
-            fix += ", and availabilityZoneRebalancing to DISABLED, as ECS then requires"
-        return Finding("percentages", f"{seen}; {why}", f"{fix}; that restarts no task")
+            fix += (
+                ", and set availabilityZoneRebalancing to DISABLED, which ECS requires with these "
+                "values"
+            )
+        return Finding("percentages", f"{seen}; {why}", f"{fix} (this does not restart any tasks)")
 
     def correction(self) -> dict[str, Any]:
         """Return the parameters of UpdateService that make them safe; empty: they are."""
@@ -119,22 +123,31 @@ def unguarded_text(services: Sequence[Percentages]) -> str:
     beside = sum(min(one._surplus, one._tasks[0]) for one in services if one._surplus > 0)
     where = f"With {', or '.join(dict.fromkeys(one._set for one in services))}, ECS"
     if len(services) > 1:
-        where = f"Suppose that all services are updated together. {where}"
+        where = f"This assumes that all services are updated at once. {where}"
     if not nodes:
-        return "No service wants a task."
+        return "Every service has a desired count of 0."
     if not first + beside:
-        return f"{where} can neither start a task nor stop one, so a deployment never ends."
-    does = [f"stops {first} of {nodes} nodes before any new one runs"] if first else []
+        return f"{where} cannot start or stop any task, so a deployment would never finish."
+    does = [f"stops {first} of {nodes} nodes before any replacement is running"] if first else []
     if beside and services[0].static and nodes == len(services):
-        twins = f"starts a twin beside {beside} of {nodes} nodes, under the same id"
-        risk = "The twins can form an empty cluster, and then ECS stops the nodes with the data"
+        twins = f"starts a second task with the same member ID for {beside} of {nodes} nodes"
+        risk = (
+            "These duplicates can form an empty cluster, after which ECS stops the nodes that have "
+            "the data"
+        )
         return f"{where} {', and '.join([*does, twins])}. {risk}."
     if beside:
-        does.append(f"stops {beside} of {nodes} nodes once as many new tasks run, voting or not")
+        does.append(
+            f"stops {beside} of {nodes} nodes as soon as the replacements are running, even if "
+            "they are not voters yet"
+        )
     needed = quorum(voters)
-    result = f"The quorum takes {needed} of {voters} voters, so it is lost"
+    result = f"The cluster needs {needed} of {voters} voters, so it loses quorum"
     if voters - first - beside >= needed:
-        result += " if ECS goes on before a new node votes, or if the version crashes later"
+        result += (
+            " if ECS continues before a new node becomes a voter, or if the new version crashes "
+            "later"
+        )
     return f"{where} {', and '.join(does)}. {result}."
 
 

@@ -36,7 +36,7 @@ from quorumshift.domain.deployment.progress import (
 
 REPLACED = "ReplacedByAnother"
 """The error of a deployment that another one has superseded."""
-AWS_UNAVAILABLE = "Deploy again when AWS responds (see https://health.aws.amazon.com)."
+AWS_UNAVAILABLE = "Deploy again when AWS has recovered (see https://health.aws.amazon.com)."
 GRACE_SECONDS = 60
 """Seconds that the engine gets to act on an alarm or a failed hook by itself."""
 ALARM_OVERRIDE = (
@@ -44,9 +44,9 @@ ALARM_OVERRIDE = (
     "request)"
 )
 _AFTER_HOOK = {
-    "BeforeInstall": "You can deploy the same image again: it was never started.",
-    HANDOVER_STAGE: "Find out from the logs of the Raft leader and of the green tasks why the "
-    "votes did not move, then deploy again.",
+    "BeforeInstall": "No new tasks were started, so you can deploy the same image again.",
+    HANDOVER_STAGE: "Check the logs of the Raft leader and the green tasks to see why the "
+    "handover failed, then deploy again.",
 }
 
 
@@ -133,7 +133,7 @@ class DeploymentObservation:
     new_tasks: ClassVar[str] = "green"
     """The word for the tasks of the new version."""
     about_alarms: ClassVar[str] = (
-        " An alarm is named after its target group, which may hold either version."
+        " Alarms are named after target groups, and either version can be in either group."
     )
 
     def special_ending(self) -> DeploymentAssessment | None:
@@ -146,7 +146,7 @@ class DeploymentObservation:
             f"deployment {self.deployment.replaced_by}, which quorumshift did not start, "
             f"superseded this one ({where_it_is(self)})",
             "Find out who started that deployment. Deploy again when `quorumshift status` shows "
-            "that it has ended.",
+            "that it has finished.",
         )
 
 
@@ -228,12 +228,13 @@ def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
         return None
     where = where_it_is(seen)
     if seen.unseen:
-        where = f"last seen {where}; after that AWS did not respond: {seen.unseen}"
+        where = f"last seen {where}, before AWS stopped responding: {seen.unseen}"
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "DeadlinePassed",
-        f"the deployment was still running after {seen.deadline // 60} minutes ({where})",
-        "Find out why that stage was slow. If it only needs more time, raise deadline_minutes.",
+        f"the deployment timed out after {seen.deadline // 60} minutes ({where})",
+        "Find out why that stage was slow. If it just needs more time, increase "
+        "deployment.deadline_minutes.",
     )
 
 
@@ -261,10 +262,12 @@ def _engine_failed(deployment: Deployment) -> DeploymentAssessment:
     broken = [stage for stage in deployment.stages if stage.status is StageStatus.FAILED]
     what = f"stage {', '.join(stage.name for stage in broken)}" if broken else "the deployment"
     messages = dict.fromkeys((*(stage.message for stage in broken), deployment.message))
-    why = "; ".join(filter(None, messages)) or "the engine gave no reason"
-    advice = "If the image is the cause, fix it. Then deploy again."
+    why = "; ".join(filter(None, messages)) or "AWS reported no reason"
+    advice = "Check whether the image caused the failure, fix it if so, and deploy again."
     if deployment.ended_by is EndedBy.CHECK:
-        advice = "The hook recorded no result. Read the log of its function in CloudWatch Logs."
+        advice = (
+            "The hook did not record a result. Check its Lambda function's logs in CloudWatch Logs."
+        )
     cause = f"{what} failed: {why}"
     return DeploymentAssessment(DeploymentDecision.FAILED, "RolloutFailed", cause, advice)
 
@@ -273,21 +276,27 @@ def stopped_by_request(seen: DeploymentObservation) -> DeploymentAssessment:
     """Say who has stopped the deployment, as far as that is known."""
     if request := find_stop(seen.checks):
         cause = f"the deployment was {request.text(f' ({where_it_is(seen)})')}"
-        advice = "Deploy again when the reason for the stop is gone."
+        advice = "Resolve the issue that led to the stop, then deploy again."
     else:
-        cause = f"somebody stopped the deployment ({where_it_is(seen)})"
-        advice = "Find out in CloudTrail who stopped it, and ask why before you deploy again."
+        cause = f"the deployment was stopped manually ({where_it_is(seen)})"
+        advice = (
+            "Check CloudTrail to see who stopped the deployment, and ask them why before you "
+            "deploy again."
+        )
     return DeploymentAssessment(DeploymentDecision.FAILED, "StoppedByRequest", cause, advice)
 
 
 def _not_approved(seen: DeploymentObservation) -> DeploymentAssessment:
     if approval_of(seen.checks).pause is HANDOVER:
-        cause = f"nobody approved the handover within {HANDOVER_MINUTES} minutes"
-        look = "watched green serve the users"
+        cause = f"the handover was not approved within {HANDOVER_MINUTES} minutes"
+        look = "checked how green handles production traffic"
     else:
-        cause = "nobody approved the deployment in time, so users never got the new version"
-        look = "tried green through the test listener"
-    advice = f"Deploy again, and approve it once you have {look}."
+        cause = (
+            "the deployment was not approved in time, so the new version received no production "
+            "traffic"
+        )
+        look = "tested green through the test listener"
+    advice = f"Deploy again, and approve the deployment once you have {look}."
     return DeploymentAssessment(DeploymentDecision.DANGER, "NotApproved", cause, advice)
 
 
@@ -297,8 +306,9 @@ def _tasks_do_not_start(seen: DeploymentObservation) -> DeploymentAssessment:
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "TasksDoNotStart",
-        f"{len(seen.failures)} {seen.new_tasks} tasks stopped; the last one: {last.reason}{code}",
-        "Read the tasks' logs with `quorumshift report`, fix the image, and deploy it again.",
+        f"{len(seen.failures)} {seen.new_tasks} tasks stopped (most recent reason: "
+        f"{last.reason}{code})",
+        "Run `quorumshift report` to see the task logs, then fix the image and deploy again.",
     )
 
 
@@ -308,7 +318,7 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
             DeploymentDecision.DANGER,
             "Rejected",
             f"the deployment was {check.reason}",
-            "Ask them what is wrong, fix it, and deploy again.",
+            "Ask the reviewer why they rejected the deployment, fix the problem, and deploy again.",
         )
     if check.name == CONTINUE:
         return DeploymentAssessment(
@@ -322,16 +332,16 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
             DeploymentDecision.DANGER,
             "CheckNotMade",
             f"{check.name} could not run its checks: {check.reason}",
-            f"{AWS_UNAVAILABLE} No fault was found in the new version.",
+            f"{AWS_UNAVAILABLE} No problem was found with the new version.",
         )
     if refused_by_own(check):
         return DeploymentAssessment(
             DeploymentDecision.DANGER,
             "OwnCheckFailed",
             check.reason,
-            "Fix what it found, or the check itself, then deploy again.",
+            "Fix the problem that the check reported (or the check itself), then deploy again.",
         )
-    advice = _AFTER_HOOK.get(check.name, "Fix that, then deploy again.")
+    advice = _AFTER_HOOK.get(check.name, "Fix the problem, then deploy again.")
     cause = f"{check.name} failed: {check.reason}"
     return DeploymentAssessment(DeploymentDecision.DANGER, "CheckFailed", cause, advice)
 
@@ -354,7 +364,7 @@ def _cluster(seen: DeploymentObservation, problem: OngoingProblem) -> Deployment
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "ClusterInDanger",
-        f"the Raft cluster has not been healthy for {seen.at - problem.at:.0f} s: {reasons}",
+        f"the Raft cluster has been unhealthy for {seen.at - problem.at:.0f} s: {reasons}",
         "Restore the voters, and deploy again when `quorumshift verify` passes.",
     )
 
@@ -386,10 +396,16 @@ def where_it_is(seen: DeploymentObservation) -> str:
     running = [one.name for one in seen.deployment.stages if one.status is StageStatus.RUNNING]
     done = [one.name for one in seen.deployment.stages if one.status is StageStatus.DONE]
     done = done or [check.name for check in seen.checks if check.passed]  # ECS forgets its stages
-    place = f"in {running[0]}" if running else f"after {done[-1]}" if done else "before it began"
+    place = (
+        f"during {running[0]}"
+        if running
+        else f"after {done[-1]}"
+        if done
+        else "before the first stage"
+    )
     if seen.deployment.traffic is None:
         return place
-    return f"{place}, {seen.deployment.traffic.green:g} % of the traffic on green"
+    return f"{place}, with {seen.deployment.traffic.green:g}% of traffic on green"
 
 
 NAMESPACE = "quorumshift"

@@ -255,7 +255,7 @@ def overtaken(deployment: Deployment, another: str) -> str:
     if deployment.progress is Progress.RUNNING:
         return ""
     if another:
-        return f"{another} is under way: votes and locks belong to it."
+        return f"Deployment {another} is in progress and now manages the voters and locks."
     if deployment.progress is Progress.SUCCEEDED:
-        return f"{deployment.id} has succeeded: there is nothing to go back to."
+        return f"Deployment {deployment.id} has already succeeded and can no longer be reversed."
     return ""

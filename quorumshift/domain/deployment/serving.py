@@ -38,31 +38,31 @@ def who_serves(led: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) ->
     revision. Groups with weight 0 do not count."""
     used = [one for one in led if one.weight > 0]
     if not used:
-        return Serving("nobody serves: the production listener forwards to no target group")
+        return Serving(
+            "no traffic is being served: the production listener does not forward to any target "
+            "group"
+        )
     empty = [one.group for one in used if not one.healthy]
     if empty:
         whole = len(empty) == len(used)
         share = 100 * sum(one.weight for one in used if not one.healthy)
         share //= sum(one.weight for one in used)
-        who = "nobody serves" if whole else f"nobody serves {share} % of the traffic"
+        who = "no traffic is being served" if whole else f"{share}% of traffic is not being served"
         return Serving(
             f"{who}: the production listener forwards to {' and '.join(empty)}, which has no "
-            "healthy target"
+            "healthy targets"
         )
     counts: dict[str, int] = {}
     for one in used:
         for address in one.healthy:
-            name = (
-                revisions.get(address, "").rpartition("/")[2]
-                or "a target that is no task of the service"
-            )
+            name = revisions.get(address, "").rpartition("/")[2] or "a target outside this service"
             counts[name] = counts.get(name, 0) + 1
     if len(counts) == 1:
         ((name, count),) = counts.items()
         known = name if ":" in name else ""
-        return Serving(f"{name} serves all traffic: {_targets(count)}", known)
+        return Serving(f"{name} is serving all traffic ({_targets(count)})", known)
     shares = " and ".join(f"{name} ({_targets(count)})" for name, count in sorted(counts.items()))
-    return Serving(f"{shares} share the traffic")
+    return Serving(f"traffic is split between {shares}")
 
 
 def _targets(count: int) -> str:

@@ -108,7 +108,7 @@ _LIKE_STEPS = re.compile(r"(?ai)(linear|canary)\D*(\d+)\D+?(?:(\d+)[-_]?m|minute
 _LIKE_AT_ONCE = re.compile(r"(?i)all.?at.?once|blue.?green")
 _LEAST_PERCENT = {LINEAR: 3, CANARY: 1}
 _MOST_MINUTES = 1440
-_EXAMPLES = "write blue-green, linear:10%/1m or canary:10%/5m"
+_EXAMPLES = "use a value such as blue-green, linear:10%/1m or canary:10%/5m"
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,8 +186,9 @@ def strategy_of(has: Mapping[str, Any]) -> tuple[str, float]:
 def risk_of_baking(minutes: int) -> str:
     """Return the warning about ECS's bake time."""
     return (
-        f"Blue stays for {minutes} min after its votes have gone (bake_minutes). A rollback in "
-        "that time must bring the votes back, which takes longer and needs Lambda."
+        f"The blue tasks keep running for {minutes} min after the handover (bake_minutes). A "
+        "rollback during that time has to move the votes back to blue, which is slower and depends "
+        "on Lambda being available."
     )
 
 
@@ -201,16 +202,17 @@ def parse_strategy(text: str) -> Strategy:
     elif own := _NAMED.fullmatch(text):
         kind, percent, minutes = own.groups()
     else:
-        raise ValueError(f"ECS has no such strategy; {_advice(text)}")
+        raise ValueError(f"ECS does not support this strategy; {_advice(text)}")
     kind = kind.upper()
-    nearest = f"the nearest is {_nearest(kind, int(percent), int(minutes))}"
+    nearest = f"the closest supported value is {_nearest(kind, int(percent), int(minutes))}"
     if not _LEAST_PERCENT[kind] <= int(percent) <= 100:
         raise ValueError(
-            f"a step must be {_LEAST_PERCENT[kind]} to 100 %, not {percent} %; {nearest}"
+            f"each step must shift {_LEAST_PERCENT[kind]}% to 100% of traffic, not {percent}%; "
+            f"{nearest}"
         )
     if int(minutes) > _MOST_MINUTES:
         raise ValueError(
-            f"a step may last up to {_MOST_MINUTES:,} minutes, not {int(minutes):,}; {nearest}"
+            f"each step can last at most {_MOST_MINUTES:,} minutes, not {int(minutes):,}; {nearest}"
         )
     return Strategy(kind, int(percent), int(minutes))
 
@@ -224,10 +226,10 @@ def _advice(name: str) -> str:
         nearest = "blue-green"
     else:
         return (
-            f"{_EXAMPLES}. For a configuration of your own in CodeDeploy, take type, percentage "
-            "and interval from `aws deploy get-deployment-config`"
+            f"{_EXAMPLES}. To convert a custom CodeDeploy configuration, look up its type, "
+            "percentage and interval with `aws deploy get-deployment-config`"
         )
-    return f"going by its name, the nearest is {nearest}"
+    return f"based on the name, the closest supported value is {nearest}"
 
 
 def _nearest(kind: str, percent: int, minutes: int) -> str:

@@ -41,7 +41,7 @@ def decide_without_deployment(
 
 def votes_belong_to(deployment: str) -> str:
     """Why nothing is done while this deployment is in progress."""
-    return f"{deployment} is under way, and the votes belong to it."
+    return f"Deployment {deployment} is in progress and is managing the voters."
 
 
 def _deadline(seen: ClusterObservation, policy: Policy) -> float:
@@ -79,7 +79,9 @@ def with_votes_locked(facts: Facts, found: Plan) -> Plan:
     seen = facts.observation
     promoted = seen.node(found.step.address) if _promotes(found) and found.step else None
     if promoted and not is_locked(promoted, seen.at) and len(facts.locked) < seen.desired:
-        lock = lock_step(StepKind.LOCK, [promoted], "Its task is locked before it votes.")
+        lock = lock_step(
+            StepKind.LOCK, [promoted], "The task must be locked before it becomes a voter."
+        )
     elif found.step is None:
         lock = lock_all_step(seen, facts.policy, facts.health)
     else:
@@ -103,5 +105,5 @@ def _in_place_text(seen: ClusterObservation) -> str:
     """Who votes, and which votes could not be locked."""
     open_votes = [node.address for node in seen.voters if not is_locked(node, seen.at)]
     if not open_votes:
-        return "The right tasks vote, and every vote is locked."
-    return f"The right tasks vote. Not locked: {comma_list(open_votes)}."
+        return "No membership changes are needed, and every voter is locked."
+    return f"No membership changes are needed. Unlocked voters: {comma_list(open_votes)}."

@@ -48,7 +48,9 @@ class Facts:
     def leader(self) -> Node:
         """The leader that a majority follows. Raises ``ValueError`` if there is none."""
         if self.health.leader is None:
-            raise ValueError("a path needs a leader: " + self.health.why_leaderless)
+            raise ValueError(
+                "cannot plan a handover without a leader: " + self.health.why_leaderless
+            )
         return self.health.leader
 
     @property
@@ -108,10 +110,10 @@ def why_unfit(node: Node, leader: Node, policy: Policy) -> str:
     with its address; empty: it may."""
     if node.report is None:
         learns = node.role is RaftRole.LEARNER
-        return "was admitted and does not answer yet" if learns else "does not answer"
+        return "was added as a learner but has not responded yet" if learns else "did not respond"
     backlog = node.report.last_index - node.report.applied_index
     if backlog > policy.trailing_entries:
-        return f"has {backlog:,} entries still to apply"
+        return f"has {backlog:,} log entries left to apply"
     # The voters that it knows are not compared: a learner's list may be a moment old.
     without_voters = replace(node, report=replace(node.report, voters=None))
     return complaint(without_voters, leader, (), policy)

@@ -88,7 +88,7 @@ def current_course(asked: Colour, last: Iteration | None, *, stopped: bool) -> C
         return course
     reason = WAS_STOPPED
     if last and (last.stuck_since is not None or last.decision is IterationDecision.WAIT):
-        reason += f" while the handover waited: {last.reason}"
+        reason += f" while the handover was waiting: {last.reason}"
     return replace(course, colour=Colour.BLUE, rollback_reason=reason)
 
 

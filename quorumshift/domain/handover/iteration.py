@@ -192,7 +192,7 @@ def _roll_back(now: _Context, stuck: _Route) -> _Route:
         return _Route(course, _search(now, course), stuck.stuck_since)
     reason = refusals[-1].why if refusals else stuck.plan.sentence
     if (waited := _seconds_since(stuck.stuck_since, now)) >= 1:
-        reason = f"stuck for {waited:.0f} s: {reason}"
+        reason = f"no progress for {waited:.0f} s: {reason}"
     course = replace(stuck.course, colour=Colour.BLUE, rollback_reason=reason)
     return _Route(course, _search(now, course), now.at)
 
@@ -299,7 +299,10 @@ def _follow_plan(now: _Context, route: _Route) -> _Ruling:
     decision, reason = IterationDecision(plan.decision.value), plan.sentence
     if who := _unconfirmed(now, plan):
         decision = IterationDecision.WAIT
-        reason = f"{comma_list(who)} looks unhealthy. The next step waits until that is confirmed."
+        reason = (
+            f"{comma_list(who)} may be unhealthy. Waiting for another poll to confirm before "
+            "continuing."
+        )
     elif plan.decision is PlanDecision.BLOCKED and course.colour is Colour.BLUE:
         # The obstacle may go away, and otherwise the last resort follows. A desired count that is
         # too low is waited for even then: only three reverse handovers can be started.
@@ -343,7 +346,7 @@ def _wait_for_stop(now: _Context, ruling: _Ruling, plan: Plan) -> _Ruling:
     blue's tasks, which nobody can prevent. Locks may be taken before."""
     if not now.rolling_back or now.state.stopped or _only_locks(ruling, plan):
         return ruling
-    reason = f"{ruling.reason} The deployment has not stopped yet."
+    reason = f"{ruling.reason} Waiting for the deployment to stop."
     return replace(ruling, decision=IterationDecision.WAIT, reason=reason, pause=PAUSES[1])
 
 
@@ -351,7 +354,7 @@ def _give_up_late(now: _Context, ruling: _Ruling) -> _Ruling:
     """Give up in time to answer the hook before CodeDeploy stops waiting."""
     if ruling.decision is IterationDecision.DONE or now.at - now.began <= LONGEST_SECONDS:
         return ruling
-    reason = f"not done after {LONGEST_SECONDS / 60:.0f} min: {ruling.reason}"
+    reason = f"timed out after {LONGEST_SECONDS / 60:.0f} min: {ruling.reason}"
     return replace(ruling, decision=IterationDecision.BLOCKED, reason=reason)
 
 
@@ -423,7 +426,10 @@ def drain_wait(seen: ClusterObservation, policy: Policy, waited: int, lasted: fl
     text += f" (limit {policy.drain_connections:,}); waited {waited / 60:.1f} of {longest / 60:.0f}"
     left = max(0, longest - waited) if users > policy.drain_connections else 0
     if left and lasted >= DRAIN_DEADLINE_SECONDS:
-        return DrainWait(f"{text} min, and the deployment must have its answer now.", 0)
+        return DrainWait(
+            f"{text} min. Continuing now so that the lifecycle hook does not time out.",
+            0,
+        )
     return DrainWait(f"{text} min.", min(DRAIN_PAUSE_SECONDS, left))
 
 

@@ -72,7 +72,11 @@ def locked_votes(observation: ClusterObservation) -> tuple[Node, ...]:
 def protected_by_others(observation: ClusterObservation) -> str:
     """Which tasks somebody else protects, as the end of a sentence; empty: none."""
     theirs = [node.address for node in observation.nodes if is_pinned(node, observation.at)]
-    return f", and somebody else protects {comma_list(theirs)}" if theirs else ""
+    return (
+        f", and scale-in protection on {comma_list(theirs)} was set outside quorumshift"
+        if theirs
+        else ""
+    )
 
 
 def renewal_step(
@@ -90,7 +94,7 @@ def renewal_step(
     ]
     if not short:
         return None
-    text = f"The lock of {comma_list(n.address for n in short)} is about to expire."
+    text = f"The lock on {comma_list(n.address for n in short)} is about to expire."
     return lock_step(StepKind.LOCK, short, text)
 
 
@@ -114,13 +118,18 @@ def quorum_lock_step(
         free = observation.desired - len(locked(observation))
         unlocked = [node for node in useful if node not in held]
         if useless := _locks_in_the_way(observation, useful, min(missing, len(unlocked)) - free):
-            text = f"The lock of {comma_list(n.address for n in useless)} protects no healthy vote."
+            text = (
+                f"The lock on {comma_list(n.address for n in useless)} is not protecting a healthy "
+                "voter."
+            )
             return lock_step(StepKind.RELEASE, useless, text)
         if free < missing:
             unlocked = _most_needed_first(useful, held, quorum(len(voters)))
         chosen = unlocked[: max(0, min(missing, free))]
         if chosen:
-            text = f"A quorum of the {len(voters)} voters ({quorum(len(voters))}) must be locked."
+            text = (
+                f"At least {quorum(len(voters))} of {len(voters)} voters (a quorum) must be locked."
+            )
             return lock_step(StepKind.LOCK, chosen, text)
     return renewal_step(observation, frozenset(), policy)
 
@@ -139,7 +148,7 @@ def lock_all_step(
     free = max(0, observation.desired - len(locked(observation)))
     if not unlocked[:free]:
         return None
-    text = "Every vote is locked, so that ECS stops only tasks without one."
+    text = "Locking every voter ensures that ECS stops only non-voting tasks."
     return lock_step(StepKind.LOCK, unlocked[:free], text)
 
 
@@ -171,11 +180,11 @@ def unlocked_votes(
         if is_locked(node, observation.at):
             continue
         if node.stopping:
-            found[node.address] = "AWS is stopping the task, which no lock prevents"
+            found[node.address] = "AWS is stopping the task, and a lock cannot prevent that"
         elif node.task is None:
             found[node.address] = "the task has stopped"
         elif complaint := complaints.get(node.address):
-            found[node.address] = f"only healthy votes are locked, and {node.address} {complaint}"
+            found[node.address] = f"only healthy voters are locked, and {node.address} {complaint}"
         elif deploying and why_released and len(locked(observation)) < observation.desired:
             found[node.address] = why_released
         else:
@@ -187,14 +196,14 @@ def _why_no_lock(observation: ClusterObservation, policy: Policy, deploying: boo
     protected = len(locked(observation))
     if protected >= observation.desired:
         return (
-            f"ECS protects at most as many tasks as are wanted ({observation.desired}), and "
-            f"{protected} are protected{protected_by_others(observation)}"
+            f"ECS limits protected tasks to the desired count ({observation.desired}), with "
+            f"{protected} already protected{protected_by_others(observation)}"
         )
     if deploying:
-        return "during a deployment a locked quorum is enough"
+        return "only a quorum of voters needs to be locked during a deployment"
     if not policy.reconcile:
-        return "[raft] reconcile is false, so votes are only locked during a deployment"
-    return "nobody has locked the vote yet; the periodic reconciler does so within ten minutes"
+        return "raft.reconcile is false, so voters are locked only during deployments"
+    return "the periodic reconciler will lock this voter within ten minutes"
 
 
 def without_locks(observation: ClusterObservation, nodes: Collection[Node]) -> ClusterObservation:

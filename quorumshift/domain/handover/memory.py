@@ -50,7 +50,7 @@ class Refusal:
     def text(self) -> str:
         """Return it as a sentence."""
         tries = "once" if self.times == 1 else f"{self.times} times in {self.lasted:.0f} s"
-        return f"Tried {tries} and not done: {self.kind} {self.address} ({self.why})."
+        return f'The step "{self.kind} {self.address}" failed {tries} ({self.why}).'
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,7 +168,7 @@ def lost_learner_step(seen: ClusterObservation, memory: Memory) -> Step | None:
     for learner in memory.learners:
         node = seen.node(learner.address)
         if node and node.task and node.task != learner.task and node.report is None:
-            text = "This learner's task has stopped, and another task has its address."
+            text = "The learner's task has stopped, and another task now uses its address."
             return Step(StepKind.REMOVE, node.address, node.raft_id, None, text)
     return None
 
@@ -230,7 +230,7 @@ def _with_result(
     done = is_done(step, facts)
     if done or (done is None and not answer):
         return others
-    why = answer or "it was acknowledged, but the cluster does not show it"
+    why = answer or "the request was accepted, but the change has not taken effect"
     refusal = Refusal(
         kind=step.kind,
         address=step.address,

@@ -42,45 +42,51 @@ def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
         if (node := observation.node(address)) is None or node.task is None
     )
     if lost:
-        return f"The tasks of {comma_list(lost)} have stopped.", "Plan for the tasks that exist."
+        return (
+            f"No task is running at {comma_list(lost)} any more.",
+            "Create a new plan for the running tasks.",
+        )
     if not capabilities.membership_list:
         return (
-            f"The Raft of {capabilities.name} does not list its members, so no change can be "
-            "checked.",
-            "Deploy a version of the service that lists them first.",
+            f"{capabilities.name} does not provide a member list, so membership changes cannot be "
+            "verified.",
+            "First deploy a version of the service that provides a member list.",
         )
     to_green = any(n.colour is Colour.GREEN for n in observation.nodes if n.address in goal.voters)
     if capabilities.automatic_promotion and to_green:
         return (
-            f"The Raft of {capabilities.name} promotes new nodes by itself, so green would vote "
-            "before its tasks are locked.",
-            "Replace its tasks one at a time instead.",
+            f"{capabilities.name} promotes new nodes automatically, so the green tasks would "
+            "become voters before they are locked.",
+            "Use a rolling deployment to replace the tasks one at a time.",
         )
     if observation.unsupported:
-        return " ".join(observation.unsupported), "Then start again."
+        return " ".join(observation.unsupported), "Then try again."
     reported = alarms(observation)
     if reported and to_green:
-        return " ".join(reported), "Clear it, then start again."
+        return " ".join(reported), "Clear the alarm, then try again."
     if never_confirmable(observation, facts.health, policy):
         return explain_missing_list(observation, capabilities.limited_contract)
     if not goal.voters:
-        return "No node would vote.", "Check that the service wants tasks at all."
+        return (
+            "The cluster would have no voters.",
+            "Check that the service's desired count is not 0.",
+        )
     return None if awaits_tasks(observation, goal) else _too_few_voters(len(goal.voters), policy)
 
 
 def _too_few_voters(size: int, policy: Policy) -> Obstacle | None:
     if size < policy.minimum_voters:
         return (
-            f"Only {counted(size, 'node')} would vote, "
-            f"the policy requires at least {policy.minimum_voters}.",
-            "Run more tasks, or lower minimum_voters in the policy.",
+            f"The cluster would have only {counted(size, 'voter')}, but raft.minimum_voters is "
+            f"{policy.minimum_voters}.",
+            "Run more tasks, or lower raft.minimum_voters.",
         )
     spare = size - quorum(size)
     if spare < policy.tolerance:
         return (
-            f"{size} voters tolerate {counted(spare, 'failure')}, "
-            f"the policy requires {policy.tolerance}.",
-            "Run more tasks, or lower the tolerance in the policy.",
+            f"A cluster with {counted(size, 'voter')} can tolerate {counted(spare, 'failure')}, "
+            f"but raft.tolerance is {policy.tolerance}.",
+            "Run more tasks, or lower raft.tolerance.",
         )
     return None
 
@@ -159,18 +165,25 @@ def plan_beside_goal(situation: Situation, path: Rows) -> Plan:
     extra_voters = comma_list(sorted(situation.extra_voters))
     goal = comma_list(sorted(situation.goal.voters))
     if missing_voters(situation):
-        verb = "keeps its vote" if len(situation.extra_voters) == 1 else "keep their votes"
-        reason = f"{missing_tasks_text(situation)} Until then {extra_voters} {verb} besides {goal}."
+        verb = "remains a voter" if len(situation.extra_voters) == 1 else "remain voters"
+        reason = (
+            f"{missing_tasks_text(situation)} In the meantime, {extra_voters} {verb} alongside "
+            f"{goal}."
+        )
         return Plan(PlanDecision.WAIT, None, reason, "", path, needs_green)
     reason = (
-        f"{extra_voters} keeps its vote besides {goal}: a leader cannot remove itself, and "
-        f"{_missing_calls(situation)}."
+        f"{extra_voters} remains a voter alongside {goal}, because a leader cannot remove itself "
+        f"and {_missing_calls(situation)}."
     )
     held = situation.extra_voters <= situation.facts.locked
-    when = f"Before the lock of {extra_voters} expires" if held else f"While {extra_voters} runs"
+    when = (
+        f"Before the lock on {extra_voters} expires"
+        if held
+        else f"While {extra_voters} is still running"
+    )
     advice = (
-        f"{when}, deploy the version that can remove members once more. That handover goes on "
-        f"from here. If {extra_voters} stops first, its vote stays and counts as a failed voter."
+        f"{when}, redeploy the version that supports member removal to finish the handover. If "
+        f"{extra_voters} stops first, it stays in the member list as a failed voter."
     )
     return Plan(PlanDecision.BLOCKED, None, reason, advice, path, needs_green)
 
@@ -179,9 +192,12 @@ def _what_may_come(situation: Situation) -> str:
     """What could open a path without our help; empty: nothing."""
     if awaits_election(situation):
         leader = situation.facts.leader.address
-        return f"{leader} leads until its task has stopped. An election follows."
+        return f"Waiting for the leader {leader} to stop, which will trigger an election."
     if _has_path(replace(situation, assume_recovery=True)):
-        return f"No path keeps what the policy requires{voter_complaints(situation)}."
+        return (
+            "The handover cannot currently meet the [raft] safety "
+            f"settings{voter_complaints(situation)}."
+        )
     if awaits_tasks(situation.observation, situation.goal):
         return missing_tasks_text(situation)
     return ""
@@ -195,24 +211,25 @@ def _blocked(situation: Situation) -> Obstacle:
     )
     if limited_nodes(situation.observation) and _only_capabilities_lack(situation):
         return (
-            f"{_missing_calls(situation)}, and every path needs that.",
-            "Deploy a version of the service that can remove a member and move leadership.",
+            f"The handover cannot continue because {_missing_calls(situation)}.",
+            "Deploy a version of the service that supports member removal and leadership transfer.",
         )
     with_all_calls = replace(situation, capabilities=able, unlocked_green=True)
     if situation.capabilities != able and _has_path(with_all_calls):
         return _what_the_raft_lacks(situation)
     if find_path(situation, LockCover.NONE) is not None:
         others = protected_by_others(situation.observation)
-        remedy = "Remove that protection" if others else "Raise the desired count"
+        remedy = "Remove that protection" if others else "Increase the desired count"
         return (
-            "No path keeps a quorum and every green voter locked: ECS protects no more tasks than "
-            f"the service wants ({situation.observation.desired}){others}.",
-            f"{remedy}, or set allow_unlocked in the policy to go on without.",
+            "The handover cannot keep both a quorum and every green voter locked. ECS limits "
+            f"protected tasks to the desired count ({situation.observation.desired}){others}.",
+            f"{remedy}, or set raft.allow_unlocked to continue without these locks.",
         )
     floor = min(present_row(situation).tolerance, situation.policy.tolerance)
     return (
-        f"No path keeps a tolerance of {floor}{voter_complaints(situation)}.",
-        "Bring the unhealthy voters back, or lower the tolerance in the policy.",
+        "The handover cannot maintain a failure tolerance of "
+        f"{floor}{voter_complaints(situation)}.",
+        "Restore the unhealthy voters, or lower raft.tolerance.",
     )
 
 
@@ -221,25 +238,30 @@ def _what_the_raft_lacks(situation: Situation) -> Obstacle:
     capabilities, policy = situation.capabilities, situation.policy
     if not capabilities.removal:
         return (
-            f"The Raft of {capabilities.name} cannot remove a member, and every path needs that.",
-            "Deploy a version of the service that can.",
+            f"{capabilities.name} does not support member removal, which the handover requires.",
+            "Deploy a version of the service that supports member removal.",
         )
     lacks = []
     if not capabilities.learners_at_a_time:
-        lacks.append("has no learners (a new voter counts as failed until it has caught up)")
+        lacks.append("does not support learners (a new voter counts as failed until it catches up)")
     if not capabilities.leadership_transfer:
-        lacks.append("cannot move leadership (the leader's task has to stop while it votes)")
-    why = f"The Raft of {capabilities.name} {and_list(lacks)}"
+        lacks.append(
+            "cannot transfer leadership (the leader must be stopped while it is still a voter)"
+        )
+    why = f"{capabilities.name} {and_list(lacks)}"
     if others := protected_by_others(situation.observation):
         return f"{why}{others}.", "Remove that protection, or wait until it expires."
     # With one vote that does not count; and fewer than four tasks leave no lock to spare.
     enough = max(4, 2 * policy.tolerance + 2)
-    advice = f"Run at least {enough} tasks with a healthy vote each"
+    advice = f"Run at least {enough} healthy voters"
     lower = replace(situation, policy=replace(policy, tolerance=max(0, policy.tolerance - 1)))
     if _has_path(lower):
-        advice += f", or lower the tolerance in the policy to {lower.policy.tolerance}"
-    kept = f"a tolerance of {policy.tolerance} and a locked quorum"
-    return f"{why}. So no path keeps {kept}{voter_complaints(situation)}.", f"{advice}."
+        advice += f", or lower raft.tolerance to {lower.policy.tolerance}"
+    kept = f"a failure tolerance of {policy.tolerance} with a quorum locked"
+    return (
+        f"{why}. As a result, the handover cannot maintain {kept}{voter_complaints(situation)}.",
+        f"{advice}.",
+    )
 
 
 def _missing_calls(situation: Situation) -> str:
@@ -264,16 +286,17 @@ def missing_tasks_text(situation: Situation) -> str:
         if node.colour is colour and node.task and node.address not in situation.goal.voters
     ]
     if not tried:
-        return f"Only {have} of {want} {colour} tasks exist; ECS is starting the others."
+        return f"Waiting for ECS to start the {colour} tasks ({have} of {want} so far)."
     other_clusters = foreign_nodes_text(
         node for node in situation.observation.nodes if node.address in tried
     )
     if other_clusters:
-        return f"Only {have} of {want} {colour} tasks can vote: {other_clusters}."
+        return f"Only {have} of {want} {colour} tasks can become voters: {other_clusters}."
     them = "that task" if len(tried) == 1 else "those tasks"
     return (
-        f"Only {have} of {want} {colour} tasks can vote; {and_list(sorted(tried))} did not answer "
-        f"or did not catch up. Stop {them}, and ECS starts others instead."
+        f"Only {have} of {want} {colour} tasks can become voters, because "
+        f"{and_list(sorted(tried))} did not respond or catch up. Stop {them} so that ECS starts "
+        "replacements."
     )
 
 

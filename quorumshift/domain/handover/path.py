@@ -30,19 +30,24 @@ Key = tuple[bool, Colour, bool, bool, bool, bool, tuple[StepKind, ...], bool]
 Rows = tuple[PathRow, ...]
 
 _WHY_LOCK = {
-    LockCover.QUORUM: "A quorum of the voters must be locked, now and after the next change.",
-    LockCover.EITHER: "A quorum must be left, whichever colour's unlocked tasks stop.",
-    LockCover.NONE: "As many votes as possible are locked.",
+    LockCover.QUORUM: "A quorum of voters must be locked both before and after the next "
+    "membership change.",
+    LockCover.EITHER: "The quorum must survive if ECS stops the unlocked tasks in either blue or "
+    "green.",
+    LockCover.NONE: "Locking as many voters as possible.",
 }
-_WHY_LOCK_GREEN = "A green task is locked before it votes, so that a rollback stops no voter."
+_WHY_LOCK_GREEN = (
+    "Green tasks are locked before they become voters, so that a rollback cannot stop a voter."
+)
 _WHY_RELEASE = {
-    LockCover.QUORUM: "A quorum of the voters stays locked without it.",
-    LockCover.EITHER: "A quorum is left without it, whichever colour's unlocked tasks stop.",
-    LockCover.NONE: "Another vote needs the lock, or this one no longer does.",
+    LockCover.QUORUM: "A quorum of voters is still locked after this step.",
+    LockCover.EITHER: "This lock is not needed to keep the quorum if ECS stops the unlocked tasks "
+    "in either blue or green.",
+    LockCover.NONE: "The lock is no longer needed here, or another voter needs it.",
 }
 _WHY_END = (
-    "It leads, and this Raft cannot move leadership. Stopping its task costs one election, during "
-    "which writes wait; any of the other voters may win."
+    "This node is the leader, and the server cannot transfer leadership. Stopping the task "
+    "triggers an election, and writes pause until one of the other voters wins."
 )
 _CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
 """Steps after which others vote or lead."""
@@ -286,7 +291,7 @@ class _PathWriter:
             if (StepKind.REMOVE, address) in self.situation.refused:
                 continue
             self.learners.discard(address)
-            self._step(StepKind.REMOVE, address, "This learner is left over.")
+            self._step(StepKind.REMOVE, address, "This learner is no longer needed.")
 
     def _change(self, operation: Operation) -> None:
         if operation.move is Move.PROMOTE:
@@ -294,11 +299,13 @@ class _PathWriter:
             self._admit(node.address)
             self.learners.discard(node.address)
             self.voters.add(node.address)
-            self._step(StepKind.PROMOTE, node.address, f"It will vote. {self._arithmetic()}")
+            self._step(
+                StepKind.PROMOTE, node.address, f"The learner becomes a voter. {self._arithmetic()}"
+            )
         elif operation.move is Move.JOIN:
             node = self._pick(operation.group, voting=False, locked=operation.locked)
             self.voters.add(node.address)
-            why = "It votes at once, and counts as unhealthy until it has caught up."
+            why = "The node joins directly as a voter, and counts as unhealthy until it catches up."
             self._step_without(StepKind.ADMIT, node.address, why)
         elif operation.move is Move.ELECT:
             self._elect(operation.group)
@@ -309,16 +316,16 @@ class _PathWriter:
             self._step(StepKind.REMOVE, node.address, why)
         else:
             capable = self.leader in self.situation.fully_capable
-            why = "is leaving" if capable else "can only admit and promote members"
+            why = "is leaving the cluster" if capable else "can only add and promote members"
             self.leader = self._next_leader(operation.group)
-            self._step(StepKind.TRANSFER, self.leader, f"The present leader {why}.")
+            self._step(StepKind.TRANSFER, self.leader, f"The current leader {why}.")
 
     def _elect(self, group: int) -> None:
         """Stop the leader, and remove it. Any of the others may win; the rows show one of them."""
         stopped, self.leader = self.leader, self._next_leader(group)
         self._step_without(StepKind.END, stopped, _WHY_END)
         self.voters.discard(stopped)
-        self._step(StepKind.REMOVE, stopped, f"Its task is gone. {self._arithmetic()}")
+        self._step(StepKind.REMOVE, stopped, f"The member's task has stopped. {self._arithmetic()}")
 
     def _step_without(self, kind: StepKind, address: str, reason: str) -> None:
         """A step after which the vote of its node does not count, until the next step."""
@@ -338,7 +345,11 @@ class _PathWriter:
         for address in wanted:
             if slots > 0 and address not in self.learners | self.voters:
                 self.learners.add(address)
-                self._step(StepKind.ADMIT, address, "It will vote, and must learn the log first.")
+                self._step(
+                    StepKind.ADMIT,
+                    address,
+                    "The node joins as a learner to catch up before it becomes a voter.",
+                )
                 slots -= 1
 
     def _pick(self, group: int, *, voting: bool, locked: bool) -> Node:
@@ -380,17 +391,17 @@ class _PathWriter:
 
     def _why_remove(self, node: Node) -> str:
         if node.task is None:
-            return "Its task is gone."
+            return "The member's task has stopped."
         if node.address not in self.situation.healthy:
             return (
                 f"It {self.situation.facts.health.complaints.get(node.address, 'is not healthy')}."
             )
-        return "Its vote is no longer needed."
+        return "This voter is no longer needed."
 
     def _arithmetic(self) -> str:
         total = len(self.voters)
         spare = len(self.voters & self.healthy) - quorum(total)
-        return f"Then {quorum(total)} of {total} voters are the quorum, and {spare} may fail."
+        return f"The quorum will be {quorum(total)} of {total} voters, with {spare} to spare."
 
     def _step(self, kind: StepKind, address: str, reason: str) -> None:
         node = self.situation.facts.nodes[address]

@@ -87,9 +87,9 @@ def plan_towards(
     if not goal.voters and observation.desired:
         other_clusters = foreign_nodes_text(observation.nodes)
         text = (
-            f"No task can vote: {other_clusters}."
+            f"No task can become a voter: {other_clusters}."
             if other_clusters
-            else "No task exists yet; ECS is starting them."
+            else "Waiting for ECS to start the tasks."
         )
         return Plan(PlanDecision.WAIT, None, text, "", (), needs_green)
     if obstacle := goal_obstacle(facts, goal, policy):
@@ -107,7 +107,10 @@ def plan_towards(
         successors = [] if is_forward(situation) else [facts.nodes[at] for at in goal.voters]
         if step := urgent_step(facts, successors):
             return Plan(PlanDecision.STEP, step, step.reason, "", (here,), needs_green)
-        reason = f"The quorum of {here.quorum} is lost{voter_complaints(situation)}."
+        reason = (
+            f"The quorum is lost ({here.quorum} healthy voters "
+            f"required){voter_complaints(situation)}."
+        )
         return Plan(PlanDecision.WAIT, None, reason, "", (here,), needs_green)
     return _plan_path(situation)
 
@@ -183,7 +186,10 @@ def _first_step(situation: Situation, path: Rows, cover: LockCover) -> Plan:
     lock = situation.quorum_lock_step() if locks else None
     baking = not wait and _must_bake(situation, path)
     if baking:
-        wait = "The policy requires a pause here: after the next step the quorum needs green."
+        wait = (
+            "Pausing as configured, because blue alone will no longer have a quorum after the next "
+            "step."
+        )
     todo = lock or (None if wait else step)
     return Plan(
         decision=PlanDecision.STEP if todo else PlanDecision.WAIT,
@@ -204,21 +210,21 @@ def _plan_at_goal(situation: Situation, path: Rows) -> Plan:
     if wait := _missing_at_goal(situation, here):
         return Plan(PlanDecision.WAIT, None, wait, "", path, needs_green)
     if ours := [node for node in our_locks(situation.observation) if _leaves(node, situation)]:
-        text = "Its protection is put back as it was before."
+        text = "Restoring the task's original scale-in protection setting."
         release = lock_step(StepKind.RELEASE, ours, text)
         return Plan(PlanDecision.STEP, release, release.reason, "", path, needs_green)
     locks = len(set(here.locked) & set(here.voters))
     reason = (
-        f"The voters are {comma_list(here.voters)}, as planned. {here.leader} leads, "
-        f"{locks} of {len(here.voters)} voters are locked."
+        f"The voters are now {comma_list(here.voters)}. The leader is {here.leader}, and {locks} "
+        f"of {len(here.voters)} voters are locked."
     )
     if here.learners:
         why = (
-            "the removal was refused"
+            "the server rejected the removal"
             if here.leader in situation.fully_capable
-            else f"{here.leader} leads and cannot remove members"
+            else f"the leader {here.leader} cannot remove members"
         )
-        reason += f" Left over as learners: {comma_list(here.learners)}, because {why}."
+        reason += f" Some learners remain ({comma_list(here.learners)}) because {why}."
     return Plan(PlanDecision.DONE, None, reason, "", path, needs_green)
 
 
@@ -226,7 +232,10 @@ def _missing_at_goal(situation: Situation, here: PathRow) -> str:
     """What to wait for though the goal votes; empty: nothing."""
     if here.tolerance < situation.policy.tolerance:
         complaints = voter_complaints(situation)
-        return f"The right nodes vote, but the tolerance is {here.tolerance}{complaints}."
+        return (
+            "The planned voters are in place, but the failure tolerance is only "
+            f"{here.tolerance}{complaints}."
+        )
     few = len(here.voters) < situation.policy.minimum_voters
     if awaits_tasks(situation.observation, situation.goal) and (is_forward(situation) or few):
         return missing_tasks_text(situation)
@@ -251,7 +260,7 @@ def _what_to_wait_for(situation: Situation, here: PathRow, step: Step) -> str:
         concerned = [situation.facts.nodes[at] for at in situation.goal.voters]
     unready = sorted(other.address for other in concerned if _is_unready(other))
     if unready:
-        return f"Not ready yet: {comma_list(unready)}."
+        return f"Waiting for {comma_list(unready)} to become ready."
     if step.kind is StepKind.LOCK:
         return ""
     if is_forward(situation) and awaits_tasks(situation.observation, situation.goal):
@@ -302,7 +311,7 @@ def urgent_step(facts: Facts, successors: Iterable[Node]) -> Step | None:
     if leader.stopping and can.leadership_transfer:
         successor = min(staying, key=lambda node: node.address)
         return _step(
-            StepKind.TRANSFER, successor, f"{leader.address} leads, and its task stops soon."
+            StepKind.TRANSFER, successor, f"The leader {leader.address} is about to be stopped."
         )
     gone = [node for node in voters if node.task is None and node not in stopping]
     others = [node for node in (*gone, *stopping) if node is not leader]
@@ -311,14 +320,17 @@ def urgent_step(facts: Facts, successors: Iterable[Node]) -> Step | None:
     left = answering - (others[0] in stopping)
     if left < quorum(len(voters) - 1):
         return None
-    text = "Its task stops soon, and without its vote the quorum would be lost then."
+    text = (
+        "This voter's task is about to stop, and the cluster would lose quorum unless the voter is "
+        "removed first."
+    )
     return _step(StepKind.REMOVE, others[0], text)
 
 
 def _first_successor(facts: Facts, successors: Iterable[Node]) -> Step | None:
     """Give one task a vote, so that the data has a place. It is locked afterwards: the stopping
     tasks may still take all of ECS's slots."""
-    why = "All voters stop soon, and it takes over."
+    why = "All current voters are about to stop, so this node is taking over."
     nodes = sorted(successors, key=lambda node: node.address)
     if learners := [node for node in nodes if node.role is RaftRole.LEARNER]:
         fit = (node for node in learners if not why_unfit(node, facts.leader, facts.policy))

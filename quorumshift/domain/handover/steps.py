@@ -214,7 +214,7 @@ class HandoverInput:
     def colour(self) -> Colour:
         """The goal. Raises ``ValueError`` if there is none."""
         if self.goal is None:
-            raise ValueError("the handover's input has no goal; give green or blue")
+            raise ValueError("the handover input has no goal; specify green or blue")
         return self.goal
 
     def text(self) -> str:

@@ -43,26 +43,26 @@ def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
     if build.running and waited < deadline:
         return False
     if build.running:
-        raise _failed(build, f"it was still running after {waited // 60} minutes")
+        raise _failed(build, f"the build timed out after {waited // 60} minutes")
     if not build.succeeded:
         raise _failed(build, build.said)
     if not build.commit.startswith(commit):
         raise _failed(
             build,
-            f"it checked out {build.commit or 'an unknown commit'} instead of {commit}; write all "
-            "40 digits of the commit",
+            f"CodeBuild checked out {build.commit or 'an unknown commit'} instead of {commit}; "
+            "use the full 40-character commit SHA",
         )
     if not build.image:
         raise _failed(
             build,
-            "it succeeded but did not report the image; deploy the stack again to restore its "
-            "buildspec",
+            "the build succeeded but did not report an image; deploy the stack again to restore "
+            "the buildspec",
         )
     return True
 
 
 def _failed(build: BuildStatus, why: str) -> BuildFailed:
     return BuildFailed(
-        f"build {build.id} produced no image (phase {build.phase}): {why.rstrip('.')}. "
-        f"Its log is {f'at {build.log}' if build.log else 'in the CodeBuild console'}"
+        f"build {build.id} did not produce an image (phase {build.phase}): {why.rstrip('.')}. See "
+        f"the build log {f'at {build.log}' if build.log else 'in the CodeBuild console'}"
     )

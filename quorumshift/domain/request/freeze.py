@@ -73,7 +73,7 @@ def parse_freeze(text: str) -> Freeze:
     if weekly := _WEEKLY.fullmatch(text.strip()):
         begins, ends = (_in_week(*weekly.group(at, at + 1)) for at in (1, 3))
         if begins == ends:
-            raise ValueError(f"{text!r} begins when it ends")
+            raise ValueError(f"{text!r} starts and ends at the same time")
         return Freeze(begins, ends if ends > begins else ends + _WEEK, weekly=True)
     if once := _ONCE.fullmatch(text.strip()):
         begins, ends = (_on_day(*once.group(at, at + 1)) for at in (1, 3))
@@ -83,8 +83,8 @@ def parse_freeze(text: str) -> Freeze:
             raise ValueError(f"{text!r} ends before it begins")
         return Freeze(begins, ends, weekly=False)
     raise ValueError(
-        f"{text!r} is not a period like Fri 16:00 - Mon 06:00, 2026-12-23 - 2027-01-02, or "
-        "2026-12-23 12:00 - 2027-01-02 08:00"
+        f"{text!r} is not a valid period. Examples: Fri 16:00 - Mon 06:00, 2026-12-23 - "
+        "2027-01-02, or 2026-12-23 12:00 - 2027-01-02 08:00"
     )
 
 
@@ -111,9 +111,9 @@ def why_frozen(freezes: str, zone: str, now: float) -> str:
         here = UTC if zone == "UTC" else ZoneInfo(zone)
         local = datetime.fromtimestamp(now, here).replace(tzinfo=None)
     except ZoneInfoNotFoundError:  # the system has no time zones
-        return f"nobody knows here what time it is in {zone}; write deployment.freeze in UTC"
+        return f"time zone {zone} is not available on this system; specify deployment.freeze in UTC"
     end = frozen_until(map(parse_freeze, freezes.split("; ")), local)
-    return f"nothing new is deployed until {end:%a %Y-%m-%d %H:%M} ({zone})" if end else ""
+    return f"deployments are frozen until {end:%a %Y-%m-%d %H:%M} ({zone})" if end else ""
 
 
 def _in_week(day: str, time: str) -> datetime:
@@ -123,8 +123,8 @@ def _in_week(day: str, time: str) -> datetime:
 
 def _on_day(day: str, time: str | None) -> datetime:
     if day.startswith("9999"):  # no week can be added to its last days
-        raise ValueError(f"{day} is too far away; write an earlier year")
+        raise ValueError(f"{day} is too far in the future; use an earlier year")
     try:
         return datetime.fromisoformat(f"{day} {time or '00:00'}")
     except ValueError:
-        raise ValueError(f"{day} is no day of the calendar") from None
+        raise ValueError(f"{day} is not a valid date") from None

@@ -57,8 +57,8 @@ def as_pulled(image: str) -> ImageReference:
         found = parse_image(f"{_HUB}/{image}" if slash else f"{_HUB}/library/{image}")
     except InvalidRequest:
         raise InvalidRequest(
-            f"image: {image[:120]!r} of the task definition is from Docker Hub, and has no usable "
-            "tag or digest; register a revision that names <registry>/<name>@sha256:…"
+            f"image: the task definition's Docker Hub image {image[:120]!r} has no valid tag or "
+            "digest; register a revision that uses <registry>/<name>@sha256:…"
         ) from None
     return found
 
@@ -82,8 +82,8 @@ def complete(image: str, own: str) -> ImageReference:
     registry, _, name = own.partition("/")
     if not asked.registry and asked.name not in ("", name):
         raise InvalidRequest(
-            f"image: {image!r} names no registry, and is not this service's repository {own}; "
-            "write the whole reference"
+            f"image: {image!r} has no registry and does not match this service's repository {own}; "
+            "use the full image URI"
         )
     return replace(asked, registry=asked.registry or registry, name=asked.name or name)
 
@@ -120,9 +120,9 @@ def refuse_stranger(reference: ImageReference, image: str, own: str, allow: Sequ
     if is_allowed(reference, own, allow):
         return
     raise InvalidRequest(
-        f"image: {image!r} is from the repository {repository(reference)}, but this service only "
-        f"deploys images from {', '.join((own, *allow))}; push it there, or add the repository to "
-        "[images] allow in quorumshift.toml and deploy the stack"
+        f"image: {image!r} is in repository {repository(reference)}, but this service only allows "
+        f"images from {', '.join((own, *allow))}. Push the image to an allowed repository, or add "
+        "its repository to [images] allow in quorumshift.toml and deploy the stack"
     )
 
 
@@ -132,8 +132,8 @@ def refuse_unpinned(reference: ImageReference, image: str, own: str) -> None:
     if reference.digest or is_own(reference, own):
         return
     raise InvalidRequest(
-        f"image: the digest of {image!r} cannot be looked up, because it is not from {own}; name "
-        f"it with its digest, {reference.registry}/{reference.name}@sha256:…"
+        f"image: cannot look up the digest of {image!r} because the image is not in {own}; specify "
+        f"it as {reference.registry}/{reference.name}@sha256:…"
     )
 
 
@@ -164,7 +164,7 @@ def refuse_archived(reference: ImageReference, image: str, digest: str, status: 
     """Raises ``InvalidRequest`` if ECS could not pull an image with this status."""
     if status == _RESTORING:
         raise InvalidRequest(
-            f"image: {image!r} is being restored from ECR's archive; start again when it is active"
+            f"image: {image!r} is being restored from the ECR archive; try again when it is active"
         )
     if is_archived(status):
         raise InvalidRequest(
@@ -199,7 +199,8 @@ def why_self_promoting(
     if not marks:
         return ""
     return (
-        f"{revision} lacks {and_list(marks)}, so new nodes would vote before anybody has tried "
-        "them, and a rollback would end voters. Register a revision with that in its plain "
-        "environment, and deploy it: `quorumshift deploy --task-definition REVISION`"
+        f"{revision} does not set {and_list(marks)}, so new nodes would become voters before they "
+        "are tested, and a rollback would stop voters. Register a revision that sets this in the "
+        "container's environment variables, then run `quorumshift deploy --task-definition "
+        "REVISION`"
     )

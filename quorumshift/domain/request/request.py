@@ -48,7 +48,7 @@ SCHEDULE = "schedule"
 FAIL, SKIP, REPLACE = "fail", "skip", "replace"
 """What to do while another deployment is in progress. ``REPLACE``: stop it first."""
 WHEN_BUSY = (FAIL, SKIP, REPLACE)
-FOLLOWS = "following a deployment of ECS"
+FOLLOWS = "a deployment started in ECS"
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,16 +160,16 @@ def parse_request(
     """
     if not isinstance(value, dict):
         raise InvalidRequest(
-            f"the input must be a JSON object, not {_kind(value)}; "
-            'start again with {} or, for example, {"taskDefinition": "previous"}'
+            f"the input must be a JSON object, not {_kind(value)}; use {{}} or a request such as "
+            f'{{"taskDefinition": "previous"}}'
         )
     _refuse_unknown(value, KEYS, "")
     _refuse_several(value)
     value = _narrow_alarm_override(value)
     _refuse_unwatched(value)
-    _only_to_go_back(value, "skipSnapshot", "decide to go without a snapshot")
-    _only_to_go_back(value, "asServed", "decide to go back")
-    _only_to_go_back(value, "skipBake", "decide to go without a bake")
+    _only_to_go_back(value, "skipSnapshot", "decide to skip the snapshot")
+    _only_to_go_back(value, "asServed", "decide to roll back")
+    _only_to_go_back(value, "skipBake", "decide to skip the bake")
     return Request(
         deployment_config=_config(value, check_strategy, minutes) or default_config,
         source=_source(value),
@@ -201,12 +201,12 @@ def parse_image(text: str) -> ImageReference:
     """Split an image reference into its parts. Raises ``InvalidRequest`` if it is not valid."""
     rest, at, digest = text.partition("@")
     if at and not _DIGEST.fullmatch(digest):
-        raise _bad("image", text, "write sha256: and 64 hex digits after the @")
+        raise _bad("image", text, "expected sha256: and 64 hex digits after the @")
     if _DIGEST.fullmatch(text):
         return ImageReference("", "", "", text)
     if "/" not in rest and ":" not in rest and not at:
         if not _TAG.fullmatch(rest):
-            raise _bad("image", text, "a tag only has letters, digits, '_', '.' and '-'")
+            raise _bad("image", text, "a tag can contain only letters, digits, '_', '.' and '-'")
         return ImageReference("", "", rest, "")
     return _reference(text, rest, digest)
 
@@ -216,13 +216,13 @@ def _reference(text: str, rest: str, digest: str) -> ImageReference:
     is_registry = bool(slash) and ("." in head or ":" in head or head == "localhost")
     registry, path = (head, tail) if is_registry else ("", rest)
     name, colon, tag = path.partition(":")
-    fix = "write <registry>/<name>:<tag>, <registry>/<name>@sha256:<digest>, a tag, or a digest"
+    fix = "use <registry>/<name>:<tag>, <registry>/<name>@sha256:<digest>, a tag, or a digest"
     if not _NAME.fullmatch(name) or (registry and not _REGISTRY.fullmatch(registry)):
         raise _bad("image", text, fix)
     if colon and not _TAG.fullmatch(tag):
         raise _bad("image", text, fix)
     if not tag and not digest:
-        raise _bad("image", text, "add a tag or a digest; 'latest' is never assumed")
+        raise _bad("image", text, "add a tag or a digest (the tag does not default to 'latest')")
     return ImageReference(registry, name, tag, digest)
 
 
@@ -232,19 +232,23 @@ def _source(value: Mapping[str, Any]) -> Source | None:
     source = value["source"]
     if not isinstance(source, dict):
         raise InvalidRequest(
-            f"source: expected an object, not {_kind(source)}; "
-            'write {"repository": "owner/name", "commit": "<hex>"}'
+            f"source: expected an object, not {_kind(source)}; use "
+            f'{{"repository": "owner/name", "commit": "<hex>"}}'
         )
     _refuse_unknown(source, _SOURCE_KEYS, "source.")
     for key in _SOURCE_KEYS:
         if key not in source:
-            raise InvalidRequest(f"source.{key}: missing; a source needs a repository and a commit")
+            raise InvalidRequest(f"source.{key}: missing; both repository and commit are required")
     repository = _text(source, "repository", _LONGEST_TEXT, "source.") or ""
     commit = _text(source, "commit", _LONGEST_TEXT, "source.") or ""
     if not _REPOSITORY.fullmatch(repository):
-        raise _bad("source.repository", repository, "write owner/name, without https:// or .git")
+        raise _bad("source.repository", repository, "use owner/name, without https:// or .git")
     if not _COMMIT.fullmatch(commit):
-        raise _bad("source.commit", commit, "write 7 to 40 lower-case hex digits, not a branch")
+        raise _bad(
+            "source.commit",
+            commit,
+            "use a commit SHA (7 to 40 lowercase hex digits), not a branch name",
+        )
     return Source(repository.removesuffix(".git"), commit)
 
 
@@ -262,7 +266,9 @@ def _task_definition(value: Mapping[str, Any]) -> str | None:
         return text
     if not _REVISION.fullmatch(text) and not _REVISION_ARN.fullmatch(text):
         raise _bad(
-            "taskDefinition", text, "write current, previous, family:revision or a revision's ARN"
+            "taskDefinition",
+            text,
+            "use current, previous, family:revision or a task definition ARN",
         )
     return text
 
@@ -280,8 +286,8 @@ def _config(
         raise _bad(
             "deploymentConfig",
             text,
-            f"it takes {takes} minutes until green has all users, and deployment.deadline_minutes "
-            f"leaves {minutes}: choose a shorter one, or raise the deadline",
+            f"the traffic shift takes {takes} minutes, but deployment.deadline_minutes leaves "
+            f"only {minutes}. Choose a faster shift, or increase the deadline",
         )
     return text
 
@@ -292,7 +298,7 @@ def _when_busy(value: Mapping[str, Any]) -> str:
         raise _bad(
             "whenBusy",
             text,
-            "write fail, skip to end without an error, or replace to stop the other one first",
+            "use fail, skip (exit without an error) or replace (stop the other deployment first)",
         )
     return text
 
@@ -303,21 +309,19 @@ def _text(value: Mapping[str, Any], key: str, longest: int, where: str = "") -> 
     text = value[key]
     if not isinstance(text, str):
         raise InvalidRequest(
-            f"{where}{key}: expected text, not {_kind(text)}; write it in quotes or leave it out"
+            f"{where}{key}: expected a string, not {_kind(text)}; quote the value or omit the key"
         )
     if len(text) > longest:
-        raise InvalidRequest(
-            f"{where}{key}: {len(text)} characters are too many; shorten it to {longest}"
-        )
+        raise InvalidRequest(f"{where}{key}: too long ({len(text)} characters, limit {longest})")
     if not text.strip() and key in ("image", "taskDefinition"):
         raise InvalidRequest(
-            f"{key}: is empty; name what to deploy, or leave the key out to deploy the current "
-            "revision again"
+            f"{key}: must not be empty; specify what to deploy, or omit the key to redeploy the "
+            "current revision"
         )
     if not text and key not in ("description", "initiator"):
-        raise InvalidRequest(f"{where}{key}: is empty; leave the key out instead")
+        raise InvalidRequest(f"{where}{key}: must not be empty; set a value or omit the key")
     if any(ord(character) < 32 for character in text):
-        raise InvalidRequest(f"{where}{key}: contains a control character; write one line of text")
+        raise InvalidRequest(f"{where}{key}: must be a single line without control characters")
     return text
 
 
@@ -338,8 +342,8 @@ def _refuse_several(value: Mapping[str, Any]) -> None:
     numbered = ":" in str(value.get("taskDefinition"))
     if len(given) > 1 and not (given == ["image", "taskDefinition"] and numbered):
         raise InvalidRequest(
-            f"{' and '.join(given)}: only one of them may say what to deploy; "
-            f"keep {given[0]}, or leave out all of them to deploy the current revision again"
+            f"{' and '.join(given)}: cannot be used together; keep only {given[0]}, or omit them "
+            "all to redeploy the current revision"
         )
 
 
@@ -355,11 +359,11 @@ def _narrow_alarm_override(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def _refuse_unwatched(value: Mapping[str, Any]) -> None:
-    _only_to_go_back(value, "ignoreAlarms", "watch a deployment that no alarm stops")
+    _only_to_go_back(value, "ignoreAlarms", "monitor a deployment that ignores alarms")
     if _flag(value, "ignoreAlarms") and _flag(value, "irreversible"):
         raise InvalidRequest(
-            "ignoreAlarms and irreversible: only a rollback ignores alarms, and an irreversible "
-            "deployment has no rollback; keep one of them"
+            "ignoreAlarms and irreversible: cannot be used together, because ignoreAlarms is only "
+            "for rollbacks and an irreversible deployment cannot be rolled back"
         )
 
 
@@ -370,17 +374,18 @@ def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
         return
     if "taskDefinition" not in value:
         raise InvalidRequest(
-            f"{key}: is only for a rollback to a revision that served before; name it in "
-            f"taskDefinition, for example previous, or leave out {key}"
+            f"{key}: only allowed when rolling back to a previously deployed revision; set "
+            f"taskDefinition (for example, to previous), or omit {key}"
         )
     if "image" in value:
         raise InvalidRequest(
-            f"{key} and image: a revision with another image has not served; keep one of them"
+            f"{key} and image: cannot be used together, because changing the image creates a "
+            "revision that has never been deployed"
         )
     if value.get("whenBusy") == SKIP:
         raise InvalidRequest(
-            f"{key} and whenBusy skip: the operator must {duty}, but skip is for schedules; "
-            "keep one of them"
+            f"{key} and whenBusy skip: cannot be used together, because skip is for scheduled runs "
+            f"and an operator must {duty}"
         )
 
 
@@ -397,17 +402,17 @@ def _approval(given: Any, usual: tuple[str, ...]) -> tuple[str, ...]:
     if isinstance(given, bool):
         given = list(usual or [BEFORE_TRAFFIC]) if given else []
     if not isinstance(given, list) or any(each not in APPROVALS for each in given):
-        fix = f"write true, false, or a list of {' and '.join(APPROVALS)}"
+        fix = f"use true, false, or a list containing {' and/or '.join(APPROVALS)}"
         raise _bad("approval", str(given), fix)
     return tuple(each for each in APPROVALS if each in given)
 
 
 def _bad(key: str, seen: str, fix: str) -> InvalidRequest:
-    return InvalidRequest(f"{key}: {seen[:120]!r} is not usable; {fix}")
+    return InvalidRequest(f"{key}: {seen[:120]!r} is not valid; {fix}")
 
 
 def _kind(value: Any) -> str:
-    names = {dict: "an object", list: "a list", str: "text", bool: "true or false"}
+    names = {dict: "an object", list: "a list", str: "text", bool: "a boolean"}
     if value is None:
         return "null"
     return names.get(type(value), "a number")

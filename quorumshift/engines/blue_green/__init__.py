@@ -93,7 +93,6 @@ def blue_green(engine: Engine) -> BlueGreen:
     """Return the engine for code that only blue/green runs. Raises ``InvalidConfiguration``."""
     if not isinstance(engine, BlueGreen):
         raise InvalidConfiguration(
-            "this is a step of a blue/green deployment, and deployment.engine names no such "
-            "engine; deploy the stack again"
+            "this step requires deployment.engine to be a blue/green engine; deploy the stack again"
         )
     return engine

@@ -22,13 +22,15 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     if kind.full_capabilities.automatic_promotion:
         origin.refuse(
             "raft.dialect",
-            f'"{kind.name}" gives new nodes votes by itself, so with blue/green all of green would '
-            "vote without a lock, and a rollback would cost the quorum; set deployment.engine = "
-            '"rolling", which adds one node at a time (docs/install.md)',
+            f'"{kind.name}" promotes new nodes automatically. In a blue/green deployment, every '
+            "green task would become an unlocked voter, and a rollback would lose the quorum. Set "
+            'deployment.engine = "rolling" to add one node at a time (see docs/install.md)',
         )
     if (count := len(configuration.alarms.own)) > OWN_ALARMS:
-        problem = f"must name at most {OWN_ALARMS} alarms, not {count}"
-        origin.refuse("alarms.own", f"{problem}: CodeDeploy takes ten, and six are made for you")
+        problem = f"can list at most {OWN_ALARMS} alarms, not {count}"
+        origin.refuse(
+            "alarms.own", f"{problem} (CodeDeploy allows ten, and quorumshift creates six)"
+        )
     adopt.check_with_balancer(configuration, origin)
     load_balancer.check(configuration, origin)
 
@@ -38,9 +40,10 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
     if isinstance(balancer, dict) and not balancer.keys() & _ABOUT_HTTPS:
         balancer["plain_http"] = True
         yield (
-            f"{origin.place('load_balancer')}: the listeners speak PLAIN HTTP, which everybody on "
-            "the way can read and change, because the file has no format and no certificate. Give "
-            "load_balancer.certificate and host, or confirm it with load_balancer.plain_http = true"
+            f"{origin.place('load_balancer')}: the listeners use PLAIN HTTP, so traffic can be "
+            "read or modified in transit. This is the default when the configuration file sets "
+            "neither format nor a certificate. Set load_balancer.certificate and host, or accept "
+            "the risk with load_balancer.plain_http = true"
         )
 
 

@@ -66,7 +66,8 @@ class CodeDeploy(BlueGreen):
     def check_strategy(self, config: str) -> None:
         if not re.fullmatch(r"[A-Za-z0-9+=,.@_-]{1,100}", config):
             raise ValueError(
-                "write a configuration's name, such as CodeDeployDefault.ECSCanary10Percent5Minutes"
+                "use the name of a CodeDeploy deployment configuration, such as "
+                "CodeDeployDefault.ECSCanary10Percent5Minutes"
             )
 
     def discovery(self, context: Context) -> EcsService:

@@ -20,7 +20,9 @@ def read_deployments(reader: ServiceReader, seen: RunningService) -> RunningServ
     """Add the deployment group, its listeners and its safeguards to ``seen``."""
     codedeploy = reader.ask("codedeploy")
     group = reader.attempt(
-        "its deployment group", lambda: group_of(codedeploy, seen.cluster, seen.service), {}
+        "the CodeDeploy deployment group",
+        lambda: group_of(codedeploy, seen.cluster, seen.service),
+        {},
     )
     if not group:
         return reader.with_listeners(replace(seen, without_group=group is None), "", "", set())
@@ -52,12 +54,15 @@ def _safeguards(reader: ServiceReader, group: Json) -> Safeguards:
     minutes = minutes_in_all(config)
     if config and not config.startswith("CodeDeployDefault."):
         steps = TrafficShifts(codedeploy, "", "").steps
-        minutes = reader.attempt(f"the steps of {config}", lambda: steps(config)[-1].minute, 0)
-    hooks = reader.attempt("the hooks of its AppSpec", lambda: appspec_hooks(codedeploy, group), ())
+        minutes = reader.attempt(
+            f"the traffic shifting steps of {config}", lambda: steps(config)[-1].minute, 0
+        )
+    hooks = reader.attempt("the AppSpec hooks", lambda: appspec_hooks(codedeploy, group), ())
     if hooks is None:
         reader.unseen.append(
-            "[[checks]]: its AppSpec is in S3, and was not read; quorumshift writes its own, "
-            "so make a check of each hook there (docs/reference/checks.md)"
+            "[[checks]]: the existing AppSpec is stored in S3 and was not read. quorumshift "
+            "generates its own AppSpec, so convert each of your hooks to a [[checks]] entry (see "
+            "docs/reference/checks.md)"
         )
     alarms, (ready, ends) = alarm_configuration(group), blue_green(group)
     manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"

@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 _OF_ECS = "blue-green"
 """In 0.1.0 it could be the name of a team's own configuration."""
 _WAYS_OUT = (
-    f'CodeDeploy calls it "{PREDEFINED_CONFIGS[0]}". If a configuration of your own has this name, '
-    "copy it to another name"
+    f'CodeDeploy\'s equivalent is "{PREDEFINED_CONFIGS[0]}". If you have a custom deployment '
+    "configuration with this name, copy it to a different name"
 )
 
 
 def _check(configuration: Configuration, origin: Origin) -> None:
     config, where = configuration.deployment.config, "deployment.config"
-    of_ecs = 'is a strategy of ECS, and needs deployment.engine = "ecs"'
+    of_ecs = 'is an ECS deployment strategy, which requires deployment.engine = "ecs"'
     if not re.fullmatch(r"[A-Za-z0-9+=,.@_-]+", config):
         origin.refuse(where, of_ecs)
     if config == _OF_ECS and (origin.has_format or where in origin.overridden):
@@ -32,8 +32,8 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     if config.startswith("CodeDeployDefault.") and config not in PREDEFINED_CONFIGS:
         origin.refuse(
             where,
-            f"must be a configuration of your own, or one of {', '.join(PREDEFINED_CONFIGS)}; "
-            f'CodeDeploy has no "{config}" for ECS',
+            "must be a custom deployment configuration or one of "
+            f'{", ".join(PREDEFINED_CONFIGS)}; CodeDeploy has no "{config}" for ECS',
         )
     BLUE_GREEN.check(configuration, origin)
 
@@ -43,9 +43,9 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
     deployment = tables.get("deployment")
     if isinstance(deployment, dict) and deployment.get("config") == _OF_ECS:
         yield (
-            f'{origin.place("deployment.config")}: deployment.config = "{_OF_ECS}" counts as a '
-            "configuration of your own, because the file has no format. If you mean ECS's "
-            f"strategy, {_WAYS_OUT} before you add a format"
+            f'{origin.place("deployment.config")}: deployment.config = "{_OF_ECS}" is treated as '
+            "a custom CodeDeploy configuration, because the file has no format key. If you meant "
+            f"the ECS strategy, {_WAYS_OUT} before you set format"
         )
 
 
@@ -56,7 +56,7 @@ def _layout(configuration: Configuration) -> Layout:
 
 
 KEYS = BLUE_GREEN._replace(
-    exclusive={"adopt.deployment_group": "it belongs to CodeDeploy"},
+    exclusive={"adopt.deployment_group": "this key applies only to CodeDeploy"},
     check=_check,
     layout=_layout,
     upgrade=_upgrade,

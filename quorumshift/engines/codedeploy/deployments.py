@@ -131,7 +131,8 @@ class CodeDeployDeployments:
         except ClientError as error:
             if code(error) == "DeploymentDoesNotExistException":
                 raise MissingResource(
-                    f"CodeDeploy knows no deployment {deployment}; it is kept for 90 days"
+                    f"CodeDeploy deployment {deployment} was not found (history is kept for 90 "
+                    "days)"
                 ) from error
             raise
         progress = _ENDS.get(str(info.get("status")), Progress.RUNNING)

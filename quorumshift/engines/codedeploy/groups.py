@@ -127,8 +127,8 @@ class TrafficShifts:
             if code(error) != "DeploymentConfigDoesNotExistException":
                 raise
             raise InvalidRequest(
-                f"deploymentConfig: CodeDeploy knows no configuration {config!r}; "
-                "CodeDeployDefault.ECSLinear10PercentEvery1Minutes is one"
+                f"deploymentConfig: CodeDeploy configuration {config!r} was not found; use an "
+                "existing one, such as CodeDeployDefault.ECSLinear10PercentEvery1Minutes"
             ) from error
         routing = found["deploymentConfigInfo"].get("trafficRoutingConfig") or {}
         if moving := routing.get("timeBasedLinear"):
@@ -151,8 +151,8 @@ class TrafficShifts:
             for arn in (pair.get("prodTrafficRoute") or {}).get("listenerArns") or ():
                 return str(arn)
         raise MissingResource(
-            f"the deployment group {self._group['deploymentGroupName']} names no production "
-            "listener; deploy the stack again"
+            f"deployment group {self._group['deploymentGroupName']} has no production listener; "
+            "deploy the stack again"
         )
 
     def _described(self) -> dict[str, Any]:

@@ -89,8 +89,8 @@ class CodeDeployStarter:
             if code(error) == "DeploymentLimitExceededException":
                 return self._adopt_after_refusal(error, mark.execution, since)
             raise DeploymentRefused(
-                f"CodeDeploy refused to start a deployment of {self._name}: {message(error)} "
-                f"({code(error)}). `quorumshift doctor` checks the group"
+                f"CodeDeploy could not start a deployment of {self._name}: {message(error)} "
+                f"({code(error)}). Run `quorumshift doctor` to check the deployment group"
             ) from error
         return StartedDeployment(str(created["deploymentId"]), adopted=False)
 
@@ -113,8 +113,8 @@ class CodeDeployStarter:
         names = alarm_configuration(group, self._brought_alarms).names
         if len(names) > MOST_ALARMS:
             raise DeploymentRefused(
-                f"{len(names)} alarms would watch the deployment of {self._name}, and CodeDeploy "
-                f"takes {MOST_ALARMS}. In the group, {TOO_MANY_ALARMS}"
+                f"the deployment of {self._name} would have {len(names)} alarms, but CodeDeploy "
+                f"allows {MOST_ALARMS}. In the deployment group, {TOO_MANY_ALARMS}"
             )
         alarms = [{"name": name} for name in names if alarm_id(name) not in ignored_ids]
         return {"enabled": True, "alarms": alarms} if alarms else {"enabled": False}
@@ -137,9 +137,9 @@ class CodeDeployStarter:
         if mine:
             return StartedDeployment(mine, adopted=True)
         raise Transient(
-            f"CodeDeploy says that a deployment of {self._name} is running, but lists none "
-            f"({message(error)}). If that lasts, the account may have reached its quota of "
-            "deployments: see Service Quotas"
+            f"CodeDeploy reports that a deployment of {self._name} is in progress, but does not "
+            f"list one ({message(error)}). If this persists, check the account's deployment limit "
+            "in Service Quotas"
         ) from error
 
     def _refuse_other(self, execution: str, named: Sequence[dict[str, Any]] = ()) -> str | None:
@@ -154,8 +154,8 @@ class CodeDeployStarter:
             return mine
         for other in running:
             raise DeploymentActive(
-                f"deployment {other['deploymentId']} of {self._name} is running "
-                f"({other.get('status')}: {other.get('description') or 'no description'}); "
-                "wait for its end, or stop it, and start again"
+                f"deployment {other['deploymentId']} of {self._name} is in progress "
+                f"({other.get('status')}: {other.get('description') or 'no description'}). Wait "
+                "for it to finish or stop it, then try again"
             )
         return None

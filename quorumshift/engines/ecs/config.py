@@ -18,7 +18,9 @@ _HANDOVER_MINUTES = 60
 def _check(configuration: Configuration, origin: Origin) -> None:
     deployment, adopt = configuration.deployment, configuration.adopt
     if deployment.hook_minutes != DAY_MINUTES and not configuration.created_for_ecs:
-        why = "is only for a service that the stacks create for ECS; leave it out"
+        why = (
+            "applies only to a service that quorumshift creates with the ecs engine; remove the key"
+        )
         origin.refuse("deployment.hook_minutes", why)
     try:
         parse_strategy(deployment.config)
@@ -26,20 +28,20 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("deployment.config", str(error))
     longest = deployment.hook_minutes - _HANDOVER_MINUTES
     if deployment.termination_wait_minutes > longest:
-        waits = "a day" if deployment.hook_minutes == DAY_MINUTES else "deployment.hook_minutes"
+        waits = "one day" if deployment.hook_minutes == DAY_MINUTES else "deployment.hook_minutes"
         origin.refuse(
             "deployment.termination_wait_minutes",
-            f'must be up to {longest:,} with deployment.engine = "ecs", not '
-            f"{deployment.termination_wait_minutes:,}: ECS waits {waits} for a hook, which also "
-            "needs an hour for the votes",
+            f'must be at most {longest:,} with deployment.engine = "ecs", not '
+            f"{deployment.termination_wait_minutes:,}. The ECS hook timeout is {waits}, and one "
+            "hour of that is reserved for the handover",
         )
     if adopt.hook_roles and not configuration.layout.brings_hooks:
-        origin.refuse("adopt.hook_roles", "is for an existing service; remove the key")
+        origin.refuse("adopt.hook_roles", "applies only to an adopted service; remove the key")
     if adopt.deployment_group and configuration.adopted_from_ecs:
         origin.refuse(
             "adopt.deployment_group",
-            "is for a service that CodeDeploy deploys; remove the key, or set "
-            "deployment.moved_from_codedeploy if the service moves to ECS",
+            "applies only to a service deployed by CodeDeploy. Remove the key, or set "
+            "deployment.moved_from_codedeploy if you are migrating the service to the ecs engine",
         )
     BLUE_GREEN.check(configuration, origin)
 
@@ -53,10 +55,11 @@ def _layout(configuration: Configuration) -> Layout:
 KEYS = BLUE_GREEN._replace(
     exclusive={
         "deployment.bake_minutes": "otherwise use deployment.termination_wait_minutes",
-        "deployment.moved_from_codedeploy": "a service never goes back to CodeDeploy",
-        "deployment.hook_minutes": "it is only for a service that the stacks create for ECS",
-        "adopt.hook_roles": "ECS assumes them for an existing service's own hooks",
-        "adopt.deployment_group": "it belongs to CodeDeploy",
+        "deployment.moved_from_codedeploy": "a service cannot be migrated back to CodeDeploy",
+        "deployment.hook_minutes": "this key applies only to a service that quorumshift creates "
+        "with the ecs engine",
+        "adopt.hook_roles": "ECS uses these roles to invoke an adopted service's existing hooks",
+        "adopt.deployment_group": "this key applies only to CodeDeploy",
     },
     check=_check,
     layout=_layout,

@@ -138,7 +138,7 @@ def _ended_by(found: Mapping[str, Any]) -> EndedBy:
 
 def _reason(found: Mapping[str, Any]) -> str:
     undone = found.get("rollback") or {}
-    return str(undone.get("reason") or found.get("statusReason") or "ECS gave no reason")
+    return str(undone.get("reason") or found.get("statusReason") or "ECS reported no reason")
 
 
 def _traffic(found: Mapping[str, Any]) -> Traffic | None:
@@ -165,7 +165,7 @@ class ServiceDeployments:
         found = next(self._listed.described([self._listed.arn(itself)]), None)
         if found is None:
             raise MissingResource(
-                f"ECS knows no service deployment {itself}; it is kept for 90 days"
+                f"ECS service deployment {itself} was not found (history is kept for 90 days)"
             )
         if back:
             return rollback(found)

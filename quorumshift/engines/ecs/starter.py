@@ -31,7 +31,7 @@ from quorumshift.ports.system import Clock
 _FIRST = stage_of_hook("BeforeInstall")
 _BEFORE_FIRST_HOOK = ("", RECONCILE, _FIRST)
 _OF_STRATEGY = ("linearConfiguration", "canaryConfiguration")
-_LISTED_LATE = "ECS has begun the deployment, and does not list it yet; try again"
+_LISTED_LATE = "the deployment has started, but ECS does not list it yet; try again"
 
 
 class ServiceStarter:
@@ -100,8 +100,8 @@ class ServiceStarter:
             self._ecs.update_service(**self._which, **{RAW: update})
         except ClientError as error:
             raise DeploymentRefused(
-                f"ECS refused to deploy {self._which['service']}: {message(error)} "
-                f"({code(error)}). `quorumshift doctor` checks the service"
+                f"ECS could not deploy {self._which['service']}: {message(error)} ({code(error)}). "
+                "Run `quorumshift doctor` to check the service"
             ) from error
         begun = sorted(self._ids(since) - earlier)
         return StartedDeployment(self._own(begun, mark.execution, since), adopted=False)
@@ -120,8 +120,8 @@ class ServiceStarter:
         if mine := [one for one in begun if whose.get(one, alone) == execution]:
             return mine[0]
         raise Transient(
-            f"somebody else has deployed {self._which['service']} in the same moment, and ECS does "
-            f"not tell yet which deployment is ours (it lists {', '.join(begun)}); try again"
+            f"another deployment of {self._which['service']} started at the same time, and "
+            f"quorumshift cannot identify its own yet (ECS lists {', '.join(begun)}); try again"
         )
 
     def _find(self, execution: str, since: str) -> str:
@@ -136,13 +136,13 @@ class ServiceStarter:
             whose = self._listed.purpose(one)
             if not whose and str(one.get("lifecycleStage") or "") in _BEFORE_FIRST_HOOK:
                 raise Transient(
-                    f"ECS has just begun the deployment {id_of(one)}; its owner will be known "
-                    "when its first hook has been called"
+                    f"ECS deployment {id_of(one)} has just started, and quorumshift cannot tell "
+                    "who started it until the first hook runs"
                 )
             whose = whose or "not started by quorumshift"
             raise DeploymentActive(
-                f"deployment {id_of(one)} of {self._which['service']} is running "
-                f"({one['status']}: {whose}); wait for its end, or stop it, and start again"
+                f"deployment {id_of(one)} of {self._which['service']} is in progress "
+                f"({one['status']}: {whose}). Wait for it to finish or stop it, then try again"
             )
 
     def _configuration(
@@ -164,8 +164,9 @@ class ServiceStarter:
         first = _first_hook(hooks)
         if first is None:
             raise DeploymentRefused(
-                f"the service {self._which['service']} has no lifecycle hook at {_FIRST}, so "
-                "nothing would guard its Raft cluster; deploy the stack again. Nothing was deployed"
+                f"service {self._which['service']} has no {_FIRST} lifecycle hook, so its Raft "
+                "cluster would be unprotected. Deploy the stack again to restore the hook. Nothing "
+                "was deployed"
             )
         first["hookDetails"] = {**_details(first), **details}
         kept = {name: value for name, value in has.items() if name not in _OF_STRATEGY}
@@ -207,22 +208,22 @@ class ServiceTakeover:
         if is_of_codedeploy(service):
             if not self._moves:
                 raise DeploymentRefused(
-                    "CodeDeploy deploys the service, and ECS would keep it for good; if you want "
-                    "that, set deployment.moved_from_codedeploy = true "
-                    "(docs/blue-green/engines.md). Nothing was deployed"
+                    "the service uses CodeDeploy, and migrating it to the ecs engine is permanent. "
+                    "To confirm, set deployment.moved_from_codedeploy = true (see "
+                    "docs/blue-green/engines.md). Nothing was deployed"
                 )
             sets = service.get("taskSets") or ()
             if len(sets) != 1:
                 raise DeploymentRefused(
-                    f"CodeDeploy has left {len(sets)} task sets, and ECS takes a service over that "
-                    "has one; wait until the old tasks have ended, and start again. Nothing was "
-                    "deployed"
+                    f"the service has {len(sets)} CodeDeploy task sets, but migrating to the ecs "
+                    "engine requires exactly one. Wait for the old tasks to stop, then try again. "
+                    "Nothing was deployed"
                 )
             if sets[0]["taskDefinition"] != task_definition:
                 raise DeploymentRefused(
-                    "the deployment that moves the service from CodeDeploy to ECS must not change "
-                    "the version; run `quorumshift deploy` without an image, and deploy this one "
-                    "afterwards. Nothing was deployed"
+                    "cannot change the version while migrating from CodeDeploy to the ecs engine. "
+                    "Run `quorumshift deploy` without an image first, then deploy the new version. "
+                    "Nothing was deployed"
                 )
             self._refuse_unnamed_group()
         return self._existing.routes(service, self._rules)
@@ -240,9 +241,9 @@ class ServiceTakeover:
         for group in self._existing.groups:
             if group not in named:
                 raise DeploymentRefused(
-                    f"neither listener names the target group {group}, so ECS would keep the "
-                    "service and could not deploy it; add that group to the default action of "
-                    "both listeners, with weight 0. Nothing was deployed"
+                    f"neither listener references target group {group}, so ECS could not deploy "
+                    "the service after the migration. Add the target group to both listeners' "
+                    "default actions with weight 0. Nothing was deployed"
                 )
 
     def _rules(self, listener: str) -> list[str]:

@@ -35,12 +35,13 @@ class ServiceRules:
         service = self._listed.service()
         if is_of_codedeploy(service):
             raise MissingResource(
-                f"CodeDeploy still deploys {self._name}; `quorumshift deploy` gives it to ECS"
+                f"{self._name} still uses CodeDeploy; run `quorumshift deploy` to migrate it to "
+                "the ecs engine"
             )
         for balancer in service.get("loadBalancers") or ():
             if rule := (balancer.get("advancedConfiguration") or {}).get(key):
                 return str(rule)
-        raise MissingResource(f"the service {self._name} names no {key}; deploy the stack again")
+        raise MissingResource(f"service {self._name} has no {key}; deploy the stack again")
 
 
 class ServiceShifts:
@@ -54,7 +55,7 @@ class ServiceShifts:
         try:
             return parse_strategy(config).steps
         except ValueError as error:
-            raise InvalidRequest(f"deploymentConfig: {config!r} is not usable; {error}") from None
+            raise InvalidRequest(f"deploymentConfig: {config!r} is not valid; {error}") from None
 
     def termination_minutes(self) -> int:
         """How long blue stays after the traffic has moved."""

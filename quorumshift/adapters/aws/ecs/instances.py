@@ -47,7 +47,7 @@ class EcsInstances:
             if task.get("desiredStatus") == "STOPPED":  # its instance has ended too
                 return ""
             del self._known[arn]
-            raise Transient(f"EC2 shows no address for the container instance {arn}; try again")
+            raise Transient(f"EC2 returned no IP address for container instance {arn}; try again")
         bound = next(
             (one["hostPort"] for one in _bindings(task) if one["containerPort"] == port), port
         )

@@ -74,9 +74,9 @@ class EcsTaskProtection:
                 self._record(task, f"{key}:renewed", record)
         if first := next((one for one in failures if one.get("reason") != _STOPPING), None):
             raise ChangeRefused(
-                f"ECS refuses to protect task {task_id(first.get('arn'))}: "
-                f"{first.get('reason')} {first.get('detail', '')}; a service may protect as many "
-                "tasks as its desired count"
+                f"ECS refused to protect task {task_id(first.get('arn'))}: {first.get('reason')} "
+                f"{first.get('detail', '')}; the number of protected tasks cannot exceed the "
+                "service's desired count"
             )
 
     def release(self, tasks: Sequence[str]) -> None:
@@ -97,8 +97,9 @@ class EcsTaskProtection:
                 self._forget(task, one.keys)
         if left:
             raise ChangeRefused(
-                f"ECS refuses to end the protection of task {task_id(left[0].get('arn'))}: "
-                f"{left[0].get('reason')} {left[0].get('detail', '')}; it expires by itself"
+                "ECS refused to remove scale-in protection from task "
+                f"{task_id(left[0].get('arn'))}: {left[0].get('reason')} "
+                f"{left[0].get('detail', '')}; the protection will expire automatically"
             )
 
     def release_all(self, services: Sequence[str]) -> list[str]:
@@ -146,8 +147,9 @@ class EcsTaskProtection:
             if _NO_TAGS_ANY_MORE in message(error):
                 return
             raise ChangeRefused(
-                f"ECS refused the tag {TAG} on task {task_id(task)}: {message(error)}. Without it "
-                "nobody can tell our lock from the task's own protection, so the task is not locked"
+                f"cannot add the {TAG} tag to task {task_id(task)}: {message(error)}. The task was "
+                "not locked, because quorumshift needs this tag to distinguish its lock from other "
+                "scale-in protection"
             ) from error
 
     def _forget(self, task: str, keys: list[str]) -> None:
@@ -159,7 +161,7 @@ class EcsTaskProtection:
             if _NO_TAGS_ANY_MORE in message(error):
                 return
             raise ChangeRefused(
-                f"ECS refused to remove the tag {TAG} from task {task_id(task)}: {message(error)}"
+                f"cannot remove the {TAG} tag from task {task_id(task)}: {message(error)}"
             ) from error
 
     def _update(self, tasks: Sequence[str], **what: Any) -> list[dict[str, Any]]:
@@ -169,7 +171,7 @@ class EcsTaskProtection:
                 answer = self._ecs.update_task_protection(cluster=self._cluster, tasks=some, **what)
             except ClientError as error:
                 raise ChangeRefused(
-                    f"ECS refused to change the protection of {', '.join(map(task_id, some))}: "
+                    f"cannot update scale-in protection for {', '.join(map(task_id, some))}: "
                     f"{message(error)}"
                 ) from error
             failures += answer.get("failures", [])

@@ -63,8 +63,8 @@ class ServiceScaling:
         known = read_suspensions(tags).get(deployment)
         if known is None and TAG + deployment in tags:
             raise ChangeRefused(
-                f"the tag {TAG}{deployment} of the scalable target {self._resource} cannot be "
-                "read, so scaling is left as it is. Resume it by hand, and remove that tag"
+                f"cannot parse the {TAG}{deployment} tag on scalable target {self._resource}, so "
+                "auto scaling was left unchanged. Resume auto scaling manually and remove the tag"
             )
         if known is None:
             return False

@@ -64,8 +64,8 @@ def describe(ecs: Any, cluster: str, service: str, **more: Any) -> dict[str, Any
     found = find(ecs, cluster, service, **more)
     if found is None:
         raise MissingResource(
-            f"there is no active service {service} in the cluster {cluster}; deploy the stack, or "
-            "correct the configured names"
+            f"no active service named {service} was found in ECS cluster {cluster}; deploy the "
+            "stack, or correct the names in the configuration file"
         )
     return found
 
@@ -100,7 +100,7 @@ class EcsServiceSize:
             self._ecs.tag_resource(resourceArn=self._described()["serviceArn"], tags=tags)
         except ClientError as error:
             raise ChangeRefused(
-                f"ECS refused the tag {REPLACEMENT_TAG} on the service {self._service}: "
+                f"cannot add the {REPLACEMENT_TAG} tag to service {self._service}: "
                 f"{message(error)}. Nothing was changed"
             ) from error
 
@@ -421,8 +421,8 @@ class EcsService:
             if task_set.get("status") == _PRIMARY:
                 return task_set
         raise MissingResource(
-            f"no task of the service {self._service} serves: it is not up yet, or "
-            "deployment.engine is not its deployment controller"
+            f"service {self._service} has no tasks serving traffic. Either the service is still "
+            "starting, or deployment.engine does not match its deployment controller"
         )
 
     def _green_ids(self, deployment: str) -> set[str]:
@@ -542,9 +542,9 @@ def _address(task: dict[str, Any]) -> str:
                 return str(interface["privateIpv4Address"])
     if task.get("lastStatus") == "RUNNING" and _has_ipv6(task):
         raise MissingResource(
-            f"the task {str(task['taskArn']).rpartition('/')[2]} only has an IPv6 address, but "
-            "nodes are asked, and know each other, by their IPv4 addresses; run the tasks in "
-            "subnets with IPv4, or with both"
+            f"task {str(task['taskArn']).rpartition('/')[2]} has only an IPv6 address, but "
+            "quorumshift and the nodes communicate over IPv4. Run the tasks in IPv4 or dual-stack "
+            "subnets"
         )
     return ""
 

@@ -82,7 +82,7 @@ class EcsTaskDefinitions:
             if code(error).startswith("AccessDenied"):
                 raise
             raise InvalidRequest(
-                f"taskDefinition: there is no revision {name!r}; name one of "
+                f"taskDefinition: revision {name!r} was not found. Recent revisions: "
                 f"{', '.join(self._newest(5)) or 'none'}"
             ) from error
         return str(found["taskDefinitionArn"])
@@ -123,10 +123,10 @@ class EcsTaskDefinitions:
         if since is None:
             return ""
         return (
-            f"taskDefinition: {self._family}:{number} may not be able to read the data that is "
-            f"stored now, because the deployment of {self._family}:{since} was irreversible. "
-            "Repair what is wrong with a new image. If you have converted the data back, deploy "
-            "the old image: `quorumshift deploy --image IMAGE`"
+            f"taskDefinition: {self._family}:{number} may not be able to read the current data, "
+            f"because the deployment of {self._family}:{since} was marked irreversible. Deploy a "
+            "fix as a new image instead. If you have already converted the data back, deploy the "
+            "old image with `quorumshift deploy --image IMAGE`"
         )
 
     def why_self_promoting(self, task_definition: str) -> str:
@@ -211,24 +211,26 @@ class EcsTaskDefinitions:
         shape = self._operation("RegisterTaskDefinition").input_shape
         if wanted.setdefault("family", self._family) != self._family:
             raise InvalidRequest(
-                f"{file}: its family is {wanted['family']!r}, but this service runs {self._family}"
+                f"{file}: the task definition family is {wanted['family']!r}, but this service "
+                f"runs {self._family}"
             )
         report = ParamValidator().validate(wanted, shape).generate_report()
         if wrong := re.search(r"(?m)^(Invalid|Missing)(.*?)(, value: .*?)?(, valid .*)?$", report):
-            raise InvalidRequest(f"{file}: {wrong[1]}{wrong[2]}{wrong[4] or ''}; correct it")
+            raise InvalidRequest(f"{file}: {wrong[1]}{wrong[2]}{wrong[4] or ''}; fix the file")
         usual = {_unnumbered(path) for path in newer(self.contents(self.live()), shape)}
         if unknown := sorted({_unnumbered(path) for path in newer(wanted, shape)} - usual):
             raise InvalidRequest(
-                f"{file}: ECS has no field {', '.join(unknown)}; correct it, or update botocore if "
-                "the field is new"
+                f"{file}: unknown task definition field {', '.join(unknown)}; check the spelling, "
+                "or update botocore if ECS added the field recently"
             )
         containers = wanted["containerDefinitions"]
         if self.container_name(wanted) not in (one.get("name") for one in containers):
             raise InvalidRequest(
-                f"{file}: it has no container {self._container}, which service.container names"
+                f"{file}: the task definition has no container named {self._container} (set in "
+                "service.container)"
             )
         if not all(one.get("name") for one in containers):
-            raise InvalidRequest(f"{file}: a container has no name; give it one")
+            raise InvalidRequest(f"{file}: every container definition must have a name")
         return self.find_container(wanted)
 
     def register_file(self, wanted: dict[str, Any]) -> str:
@@ -259,7 +261,7 @@ class EcsTaskDefinitions:
         lost = [path for path, value in sent.items() if kept.get(path) != value]
         arn = str(answer["taskDefinition"]["taskDefinitionArn"])
         if lost:
-            raise _not_carried(lost, f"{arn.rpartition('/')[2]} lacks what the live revision has")
+            raise _not_carried(lost, f"missing from the new revision {arn.rpartition('/')[2]}")
         return arn
 
     def _describe(self, arn: str) -> tuple[dict[str, Any], list[dict[str, str]]]:
@@ -286,8 +288,8 @@ class EcsTaskDefinitions:
                 return cast(dict[str, Any], container)
         names = ", ".join(one["name"] for one in revision["containerDefinitions"])
         raise MissingResource(
-            f"the task definition {self._family} has no container {self._container}, only {names}; "
-            "correct the configured container"
+            f"task definition {self._family} has no container named {self._container} (found: "
+            f"{names}); correct the container name in the configuration file"
         )
 
     def _previous(self) -> str:
@@ -297,9 +299,13 @@ class EcsTaskDefinitions:
             # A newer one than what serves was never deployed, or was rolled back.
             older = [name for name in self._newest(live) if _number(name) < live]
             raise InvalidRequest(
-                f"taskDefinition: {self._family}:{live} serves, and no other revision was deployed "
-                "successfully through quorumshift, as far as the engine remembers. "
-                + (f"Name an older one: {', '.join(older[:5])}" if older else "No older one exists")
+                f"taskDefinition: the service runs {self._family}:{live}, and the deployment "
+                "history shows no other revision that quorumshift deployed successfully. "
+                + (
+                    f"Specify an older revision: {', '.join(older[:5])}"
+                    if older
+                    else "There are no older revisions"
+                )
             )
         return self.resolve(f"{self._family}:{found}")
 
@@ -327,7 +333,7 @@ def _unnumbered(path: str) -> str:
 
 def _not_carried(fields: Iterable[str], seen: str) -> InvalidRequest:
     return InvalidRequest(
-        f"image: the live revision has {', '.join(sorted(fields))}, which this version of "
-        f"quorumshift cannot copy ({seen}); register the revision yourself and deploy it with "
-        "taskDefinition, or update quorumshift"
+        f"image: the running revision uses {', '.join(sorted(fields))}, which this version of "
+        f"quorumshift cannot copy ({seen}). Upgrade quorumshift, or register the revision yourself "
+        "and deploy it with taskDefinition"
     )

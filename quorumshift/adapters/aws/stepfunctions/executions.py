@@ -121,8 +121,9 @@ class StepFunctionsExecutions:
         asked, was = _what(request), _what(known.request)
         if asked != was:
             raise InvalidRequest(
-                f"the execution {known.name} exists already, but for the request {json.dumps(was)} "
-                f"and not for {json.dumps(asked)}; give another --execution-name"
+                f"execution {known.name} already exists with a different request "
+                f"({json.dumps(was)} instead of {json.dumps(asked)}); choose another "
+                "--execution-name"
             )
         return known
 
