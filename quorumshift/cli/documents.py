@@ -128,7 +128,7 @@ def _object(kind: Any, defs: dict[str, Schema]) -> Schema:
         properties[keys.get(name, name)] = {**about, **_schema(hint, defs), **default}
     needed = [key for key, name in zip(properties, hints, strict=True) if name not in optional]
     for alias, name in aliases(kind) if dataclasses.is_dataclass(kind) else ():
-        earlier = f"An earlier name of `{keys[name]}`."
+        earlier = f"The former name of `{keys[name]}`."
         properties[alias] = {**properties[keys[name]], "description": earlier}
         needed += [alias] if name not in optional else []
     summary = _text((kind.__doc__ or "").partition("\n\n")[0])
@@ -233,6 +233,7 @@ class _OptionalInRecord(TypedDict, total=False):
     nodeByNode: NodeProgress
     ignoredAlarms: list[str]
     ranPreDeploy: bool
+    summary: str
 
 
 class Record(_OptionalInRecord):
@@ -257,6 +258,7 @@ class Record(_OptionalInRecord):
     ``next``: the command that the operator most likely needs now.
     ``nodeByNode``: only for a rolling deployment.
     ``ignoredAlarms``: the alarms that ``ignoreFiringAlarms`` applied to, if there were any.
+    ``summary``: a heading that names the versions involved, for example after a rollback.
     ``ranPreDeploy``: present if a pre-deploy step has run, or may have.
     """
 
@@ -571,5 +573,5 @@ DOCUMENTS: Mapping[str, Any] = {
 def schema(command: str, document: Any) -> Schema:
     """The JSON Schema of what a command prints. ``document``: the type of that."""
     title = f"quorumshift {command} --output json"
-    about = "A later version may add keys, and values to an enum. Ignore what you do not know."
+    about = "Later releases may add keys and enum values. Ignore any that you do not recognize."
     return schema_of(document, title, about)

@@ -75,8 +75,15 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     }
     found, nodes = service.views.status(found, nodes, hold)
     found |= answers(found)
-    put(options.output, found, lambda: status_page(found, nodes, width()))
+    put(options.output, found, lambda: status_page(_without_old_advice(found), nodes, width()))
     return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
+
+
+def _without_old_advice(status: dict[str, Any]) -> dict[str, Any]:
+    """Drop the last execution's advice, which may contradict the advice for the current state."""
+    if not (last := status["last"]):
+        return status
+    return {**status, "last": {**last, "cause": last["cause"].partition(" Next: ")[0]}}
 
 
 def _tags(service: Service, image: str) -> list[str]:
@@ -89,7 +96,7 @@ def _tags(service: Service, image: str) -> list[str]:
         with readable_errors(service.names):
             return tags_of(service.client("ecr", _ECR_SECONDS), service.account.region, image)
     except ObservationFailed as error:
-        tell(f"the image's tags are not known: {error}")
+        tell(f"Could not look up the image tags: {error}")
         return []
 
 
@@ -160,7 +167,7 @@ def look_at_cluster(
         cluster = Cluster(service)
         look = cluster.look((deployment.undoes or deployment.id) if deployment else None)
     except ObservationFailed as error:
-        unknown = {"cluster": None, "tasks": "", "nodes": None, "gaps": []}
+        unknown: dict[str, Any] = {"cluster": None, "tasks": "", "nodes": None, "gaps": []}
         return {**unknown, "trouble": str(error)}, (), ""
     seen = look.cluster
     nodes, tasks = service.views.nodes(
@@ -208,7 +215,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
     def look(deployment: str | None) -> ClusterObservation:
         polls.append(cluster.look(deployment))
         if len(polls) == 1:
-            tell(f"observing the cluster twice, {seconds:g} s apart")
+            tell(f"Checking the cluster twice, {seconds:g} s apart...")
         return polls[-1].cluster
 
     settling = HealthWait(look, cluster.dialect.limited_contract, SystemClock(), cluster.policy)
@@ -231,7 +238,7 @@ def _names(service: Service, seen: ClusterObservation) -> dict[str, str]:
         with readable_errors(service.names):
             return service.views.names(seen)
     except ObservationFailed as error:
-        tell(f"the nodes' names are not known: {error}")
+        tell(f"Could not look up the node names: {error}")
         return {}
 
 
@@ -346,6 +353,6 @@ def _with_logs(service: Service, tasks: list[dict[str, Any]]) -> list[dict[str, 
             with readable_errors(service.names):
                 return logs(task["revision"]).last(task["task"])
         except QuorumshiftError as error:
-            return f"(its log could not be read: {error})"
+            return f"(could not read the task's log: {error})"
 
     return [{**one, "log": log_of(one)} for one in tasks]

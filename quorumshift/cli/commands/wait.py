@@ -7,7 +7,7 @@ import math
 import subprocess
 import sys
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
@@ -51,13 +51,16 @@ def add_to(command: Any) -> None:
 def _run(service: Service, options: argparse.Namespace) -> int:
     if not service.node_by_node:
         raise InvalidRequest(
-            'only the engine "rolling" guards what another tool deploys; run `quorumshift deploy`'
+            'this command requires the "rolling" engine. For blue/green, run `quorumshift deploy`'
         )
     deadline = time.monotonic() + (options.timeout or math.inf)
     overtaken = ""
     if (last := service.executions.latest()) and last.running:
         if not options.skip_queue and not _queue(service, last, options, deadline):
-            why = f"--timeout has passed, and {options.program[0]} was not run: {last.name} goes on"
+            why = (
+                f"timed out (--timeout) waiting for execution {last.name} to finish, so "
+                f"{options.program[0]} was not run"
+            )
             return say("wait", why, ExitCode.BROKEN)
         overtaken = last.id if service.executions.describe(last.id).running else ""
     guard = _Guard(service, options, deadline)
@@ -66,11 +69,12 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     try:
         code = subprocess.run(options.program, stdout=sys.__stderr__, check=False).returncode
     except OSError as error:
-        raise InvalidRequest(f"{options.program[0]} cannot be run: {error.strerror}") from None
-    tool_error = f"{options.program[0]} ended with {code}" if code else ""
+        raise InvalidRequest(f"cannot run {options.program[0]}: {error.strerror}") from None
+    tool_error = f"{options.program[0]} exited with code {code}" if code else ""
     if tool_error:
-        tell(f"{tool_error}; waiting for the guard's verdict on what it has begun")
+        tell(f"{tool_error}. Waiting for the result of any deployment that it started.")
     outcome = waiting.wait_for_outcome(guard, before, tool_error, deadline)
+    _print_others(guard.unreported, outcome)
     _print(outcome, code, options.output)
     return outcome.code
 
@@ -82,8 +86,8 @@ def _queue(
     from quorumshift.report.guard_view import is_outage
 
     tell(
-        f"{running.name} is under way, and must end first. For an urgent fix or revert, cancel "
-        "this command and run it again with --skip-queue."
+        f"Waiting for an earlier deployment ({running.name}) to finish. For an urgent fix or "
+        "revert, cancel this command and run it again with --skip-queue."
     )
     if not show_to_the_end(service, running, options, _left(deadline), until=is_outage).running:
         return True
@@ -91,6 +95,15 @@ def _queue(
         return False
     tell(waiting.NO_QUEUE_IN_OUTAGE)
     return True
+
+
+def _print_others(records: list[Document], outcome: waiting.Outcome) -> None:
+    """Report the executions that were followed but don't decide the outcome."""
+    from quorumshift.report.record import titled
+
+    for other in records:
+        if other != outcome.record:
+            tell(f"{titled(other)}, execution {other['execution']}. {other['cause']}".strip())
 
 
 def _print(outcome: waiting.Outcome, tool_code: int, form: str) -> None:
@@ -117,6 +130,8 @@ class _Guard:
     service: Service
     options: argparse.Namespace
     deadline: float
+    unreported: list[Document] = field(default_factory=list)
+    """The records of the executions whose progress was shown without their result."""
 
     def active(self) -> str:
         return self.service.deployments.active() or ""
@@ -130,8 +145,14 @@ class _Guard:
 
         executions = self.service.executions
         described = executions.describe(execution)
-        described = show_to_the_end(self.service, described, self.options, _left(self.deadline))
-        return record(described, executions.place(execution), time.time())
+        is_json = self.options.output == "json"  # then no text summary follows the progress
+        described = show_to_the_end(
+            self.service, described, self.options, _left(self.deadline), show_result=is_json
+        )
+        document = record(described, executions.place(execution), time.time())
+        if not is_json:
+            self.unreported.append(document)
+        return document
 
     def is_held(self) -> bool:
         reader = self.service.node_by_node

@@ -84,7 +84,7 @@ def check_wait_until(service: Service, point: str | None) -> None:
     """Raise ``InvalidRequest`` if no deployment of this service reaches ``point``."""
     if point and point not in ASKS and (why := service.engine.refusals.get("--wait-until")):
         raise InvalidRequest(
-            f"--wait-until {point}: {why}; write {' or '.join(ASKS)}, or leave the option out"
+            f"--wait-until {point}: {why}; use {' or '.join(ASKS)}, or remove this option"
         )
 
 
@@ -108,8 +108,8 @@ def follow(
     how to stop it."""
     timeline, name = Timeline(), execution.name
     goes_on = (
-        f"the deployment goes on; to watch it again: quorumshift watch {name}; "
-        f"to stop it: quorumshift stop {name}"
+        f"the deployment is still running. Follow it with `quorumshift watch {name}`, or stop it "
+        f"with `quorumshift stop {name}`"
     )
     timeout = getattr(options, "timeout", None)
     try:
@@ -120,9 +120,11 @@ def follow(
         return say(command, goes_on, ExitCode.INTERRUPTED)
     if execution.running and not (until and has_reached(timeline.document, until)):
         conclude(service, execution, options.output, timeline.entries)
-        return say(command, f"--timeout has passed after {timeout} s; {goes_on}", ExitCode.BROKEN)
+        return say(
+            command, f"timed out after {timeout} s (--timeout), but {goes_on}", ExitCode.BROKEN
+        )
     if execution.running:
-        tell(f"{until}: reached. Follow the rest with: quorumshift watch {execution.name}")
+        tell(f"Reached {until}. To keep watching, run: quorumshift watch {execution.name}")
     return conclude(service, execution, options.output, timeline.entries)
 
 
@@ -132,10 +134,12 @@ def show_to_the_end(
     options: argparse.Namespace,
     timeout: float | None = None,
     until: Callable[[Mapping[str, Any]], bool] | None = None,
+    *,
+    show_result: bool = True,
 ) -> Execution:
     """Show the timeline of ``execution``, and return it when it has ended, its data satisfies
     ``until``, or ``timeout`` seconds have passed. For a command that has a result of its own."""
-    with _in_terminal(execution, options.output, from_now=False) as view:
+    with _in_terminal(execution, options.output, from_now=False, show_result=show_result) as view:
         return _to_the_end(service, execution, Timeline(), view, until, timeout)
 
 
@@ -167,13 +171,16 @@ class _View(Protocol):
 class _Lines:
     """Prints a line for each entry. ``silent``: skip the entries of the first poll."""
 
-    def __init__(self, silent: bool) -> None:
+    def __init__(self, silent: bool, show_result: bool = True) -> None:
         self._silent = silent
+        self._show_result = show_result
 
     def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
         from quorumshift.report.record import clock, line, worth_a_line
 
         for entry in () if self._silent else worth_a_line(told):
+            if entry.kind == "outcome" and not self._show_result:
+                continue
             tell(log_line(f"{clock(entry.at - execution.started):>8}  ", line(entry), sys.stderr))
         self._silent = False
 
@@ -203,7 +210,7 @@ def _view(
     """Yield the timeline and its view: a picture on a terminal, lines elsewhere or with JSON
     output, and also a web page with ``--web``."""
 
-    tell(f"watching {execution.name} (Ctrl-C ends this command, not the deployment)")
+    tell(f"watching {execution.name} (Ctrl-C won't stop the deployment)")
     if not options.web:
         with _in_terminal(execution, options.output, from_now) as view:
             yield Timeline(), view
@@ -211,24 +218,28 @@ def _view(
     from quorumshift.cli.live_page import WebView
 
     with contextlib.closing(WebView(service, execution)) as page:
-        tell(f"the page, for this machine alone: {page.url}")
+        tell(f"live page (this machine only): {page.url}")
         with _in_terminal(execution, options.output, from_now, page.url) as view:
             yield page.model, _Both(view, page)
 
 
 @contextlib.contextmanager
 def _in_terminal(
-    execution: Execution, form: str, from_now: bool, page: str = ""
+    execution: Execution, form: str, from_now: bool, page: str = "", *, show_result: bool = True
 ) -> Iterator[_View]:
+    """Yield the progress view. Turn ``show_result`` off if the caller prints the result."""
     if form == "json" or not drawable(sys.stderr):
-        yield _Lines(silent=from_now)
+        yield _Lines(silent=from_now, show_result=show_result)
         return
     from quorumshift.report.picture import Drawn
     from quorumshift.report.terminal import canvas
 
     drawn = Drawn(execution, page)
-    with canvas(sys.stderr, drawn.picture, screen=True) as drawn.redraw:
+    visible = True
+    with canvas(sys.stderr, lambda: drawn.picture() if visible else "", screen=True) as redraw:
+        drawn.redraw = redraw
         yield drawn
+        visible = show_result  # the last frame stays on the terminal
 
 
 def _to_the_end(
@@ -253,7 +264,7 @@ def _to_the_end(
         except Transient as error:
             if time.monotonic() - answered >= PATIENCE_SECONDS:
                 raise
-            view.complain(f"{error} (this command keeps trying, and the deployment goes on)")
+            view.complain(f"{error} (retrying; the deployment continues)")
         else:
             answered = time.monotonic()
             if not now.running or (until and until(timeline.document)):

@@ -1,0 +1,63 @@
+"""``wait`` prints its result once, and ``status`` recommends one next step."""
+
+import json
+import re
+
+import pytest
+
+from quorumshift.cli import waiting
+from quorumshift.cli.commands import watch
+from quorumshift.cli.errors import ExitCode
+from tests.engines.rolling.terminal import terminal
+from tests.engines.rolling.test_paging import followers, hang
+from tests.engines.rolling.test_waiting import applying
+
+pytestmark = pytest.mark.extended
+
+
+@pytest.fixture
+def at(tmp_path, monkeypatch):
+    """A guarded cluster to which ``apply`` deploys a version that crashes."""
+    monkeypatch.setattr(watch, "PAUSE_SECONDS", 30)
+    with terminal("double", tmp_path, "bad:voter@0+8") as cluster:
+        applying(cluster, monkeypatch, lasts=0)
+        yield cluster
+
+
+@pytest.mark.parametrize("live_display", [False, True])
+def test_wait_prints_the_result_once(at, monkeypatch, live_display):
+    monkeypatch.setattr(watch, "drawable", lambda _: live_display)
+    output = at.run(3, "wait apply")
+    assert output.count("Next:") == 1
+    assert output.count("Rolled back") == 1
+
+
+def test_wait_with_json_still_logs_the_cause(at):
+    out, err = at._run(3, "wait apply --output json")
+    assert json.loads(out)["cause"] in " ".join(err.split())
+
+
+def test_wait_reports_an_execution_that_does_not_decide_the_result(at, monkeypatch):
+    wait_for_outcome = waiting.wait_for_outcome
+
+    def decided_elsewhere(*arguments):
+        wait_for_outcome(*arguments)
+        return waiting.Outcome(ExitCode.BROKEN)
+
+    monkeypatch.setattr(waiting, "wait_for_outcome", decided_elsewhere)
+    output = at.run(1, "wait apply")
+    assert output.count(at.json(0, "history")[0]["cause"]) == 1
+
+
+def test_status_in_an_outage_omits_the_advice_of_an_old_rollback(at):
+    at.run(3, "wait apply")
+    for task in followers(at):
+        hang(at, task)
+    at.wait(30)
+    status, output = at.json(0, "status"), at.run(0, "status")
+    cause, _, old_advice = status["last"]["cause"].partition(" Next: ")
+    assert status["quorum"] is False
+    assert old_advice not in output
+    assert cause in output
+    assert re.findall(r"(?m)^next |Next:", at._run(0, "status")[0]) == ["next "]
+    del at.world.watcher.wrong["quorum"]  # the test caused this outage
