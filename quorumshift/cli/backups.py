@@ -39,15 +39,17 @@ def snapshots_of(service: Service) -> Sequence[SavedSnapshot] | None:
             function = service.client("lambda", _READ_SECONDS).get_function(FunctionName=name)
             variables = function["Configuration"].get("Environment", {}).get("Variables", {})
             if not (bucket := variables.get(f"{PREFIX}SNAPSHOTS")):
-                raise ObservationFailed(f"Lambda does not show the variables of {name}")
+                raise ObservationFailed(
+                    f"cannot read the environment variables of Lambda function {name}"
+                )
             try:
                 return SnapshotBucket(service.client("s3", _READ_SECONDS), bucket).newest_first()
             except SnapshotFailed as error:  # its advice is for a function
                 raise ObservationFailed(
-                    f"s3://{bucket}: {error.__cause__}; the caller needs s3:ListBucket there"
+                    f"s3://{bucket}: {error.__cause__}; you need s3:ListBucket on this bucket"
                 ) from error
     except QuorumshiftError as error:
-        tell(f"the snapshots are not known: {error}")
+        tell(f"Could not list the snapshots: {error}")
         return None
 
 
@@ -105,12 +107,12 @@ def restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep
     )
     return (
         ManualStep(
-            "Fetch the snapshot. That needs s3:GetObject, which the on-call policy lacks.",
+            "Download the snapshot. You need s3:GetObject, which the on-call policy doesn't grant.",
             (aws("s3", "cp", snapshot.location, FILE),),
         ),
         *import_module(f"{SERVERS[service.settings.dialect]}.restore").steps(target),
         ManualStep(
-            "Check your data, and then finish with this.",
+            "Check the restored data, then run the following to finish.",
             (*if_guarded("resume --accept-cluster --yes"), ours("verify")),
         ),
     )

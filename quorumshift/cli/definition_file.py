@@ -30,8 +30,8 @@ _PLUGIN = re.compile(r"\{\{-?\s*(\w*tfstatef?|ssm|cfn_output|cfn_export|secretsm
 _PLACEHOLDER = re.compile(r"<\w+>")
 """An image placeholder of CodePipeline's ECS blue/green action, such as ``<IMAGE1_NAME>``."""
 _CONVERT = {
-    "jsonnet": "convert it: `ecspresso render taskdef > task-definition.json`",
-    "yaml": "convert it: `yq -o json . FILE > task-definition.json`",
+    "jsonnet": "convert the file with `ecspresso render taskdef > task-definition.json`",
+    "yaml": "convert the file with `yq -o json . FILE > task-definition.json`",
 }
 
 
@@ -46,7 +46,7 @@ def read_definition(path: str, variables: Mapping[str, str]) -> dict[str, Any]:
     path = path.removeprefix("file://")
     kind = path.rpartition(".")[2].lower().replace("yml", "yaml")
     if kind in _CONVERT:
-        raise BadFile(path, f"a task definition is only read as JSON; {_CONVERT[kind]}")
+        raise BadFile(path, f"the task definition must be JSON; {_CONVERT[kind]}")
     found = _tidied(parse_json(_rendered(read_text(path), path, variables), path))
     if isinstance(found, dict) and isinstance(found.get("taskDefinition"), dict):
         found = {"tags": found.get("tags"), **found["taskDefinition"]}
@@ -54,8 +54,8 @@ def read_definition(path: str, variables: Mapping[str, str]) -> dict[str, Any]:
     if not _are_objects(containers) or not containers:
         raise BadFile(
             path,
-            "is no task definition: it needs an object with a list containerDefinitions, as "
-            "`aws ecs describe-task-definition` prints it",
+            "is not a task definition: expected an object with a containerDefinitions list, like "
+            "the output of `aws ecs describe-task-definition`",
         )
     wanted = {key: value for key, value in found.items() if key not in _READ_ONLY and value}
     for key in wanted.keys() & {"cpu", "memory"}:
@@ -80,13 +80,13 @@ def placeholder_containers(
         raise BadFile(
             path,
             f"has several image placeholders ({', '.join(names)}), but a deployment takes one "
-            "image; write the sidecars' images into the file",
+            "image; set the sidecar images in the file",
         )
     if names and not has_image:
         raise BadFile(
             path,
             f"has the placeholder {names[0]}, but no image was given; add --image (the image "
-            "input of the GitHub action), or write the image into the file",
+            "input in the GitHub action), or set the image in the file",
         )
     return found
 
@@ -108,7 +108,7 @@ def _rendered(text: str, path: str, variables: Mapping[str, str]) -> str:
     if '"taskDefinitionArn"' in text:  # AWS wrote it
         return text
     if plugin := _PLUGIN.search(text):
-        raise refused(plugin, f"{plugin[1]} needs a plugin of ecspresso; {_CONVERT['jsonnet']}")
+        raise refused(plugin, f"{plugin[1]} requires an ecspresso plugin; {_CONVERT['jsonnet']}")
     return _VARIABLE.sub(value, text)
 
 

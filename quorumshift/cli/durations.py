@@ -21,7 +21,9 @@ _PART = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)\s*(?:([a-z]+)\s*|$)")
 def seconds_of(text: str) -> int:
     """Read a duration of more than nothing, for argparse. A number without a unit has the next
     smaller one, so ``1h30`` is 90 minutes. Alone it counts seconds."""
-    refusal = argparse.ArgumentTypeError(f"{text!r} is no time; write 90s, 20m or 1h30m")
+    refusal = argparse.ArgumentTypeError(
+        f"{text!r} is not a valid duration; use a value such as 90s, 20m or 1h30m"
+    )
     rest = text.strip().lower()
     total = Fraction()
     previous = None
@@ -45,5 +47,5 @@ def exact_seconds_of(text: str) -> float:
     except ValueError:
         return seconds_of(text)
     if not seconds >= 0:  # nor is NaN
-        raise argparse.ArgumentTypeError(f"{text!r} is no time; write 0 or more seconds")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid duration; use 0 or more seconds")
     return seconds

@@ -72,7 +72,9 @@ def broke(command: str, error: Exception) -> int:
     """Report an unexpected error in one line."""
     text = " ".join(str(error).split())
     what = f"{type(error).__name__}: {text[:LONGEST]}"
-    return say(command, f"broke: {what}; run it again with --debug", ExitCode.BROKEN)
+    return say(
+        command, f"unexpected error: {what}; rerun with --debug for a traceback", ExitCode.BROKEN
+    )
 
 
 def ended(

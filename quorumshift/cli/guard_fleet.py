@@ -64,7 +64,7 @@ def observe_fleet(service: Service) -> FleetState:
         tasks = {node.task for node in look.cluster.nodes if node.task}
         if tasks == {task for one in services for task in one.tasks}:
             return FleetState(look.cluster, services, look.busy, as_deployed(cluster.policy, look))
-    raise ObservationFailed("tasks started or stopped while they were observed; try again")
+    raise ObservationFailed("tasks started or stopped during the cluster check; try again")
 
 
 def as_the_guard_sees(
@@ -96,7 +96,7 @@ def gap_of_table(deployments: RollingDeployments) -> Gap | None:
             return gap_of_error(error, deployments.settings)
         return replace(
             gap_of_error(error, deployments.settings),
-            cause=f"Each new deployment waits, because {error}",
+            cause=f"New deployments are blocked because {error}",
         )
     return None
 

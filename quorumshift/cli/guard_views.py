@@ -180,7 +180,7 @@ class GuardViews(Views):
                 for row in nodes
             )
         elif found["paused"]:
-            found.setdefault("next", "to go on, run `quorumshift resume`")
+            found.setdefault("next", "to continue, run `quorumshift resume`")
         if found["deployment"] and hold:
             found["deployment"] = {**found["deployment"], "waits": ""}
         if nodes:
@@ -192,15 +192,19 @@ class GuardViews(Views):
     def _left_behind(self, status: dict[str, Any]) -> list[str]:
         state = self._deployments.state()
         names = [] if status["deployment"] else [*left_behind(state)]
-        return [f"The last change of the image has not reached {and_list(names)}"] if names else []
+        return (
+            [f"The latest image change has not been deployed to {and_list(names)}"] if names else []
+        )
 
     def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
         if options.goal:
-            raise InvalidRequest("--goal: a rolling deployment has one goal; leave the option out")
+            raise InvalidRequest(
+                "--goal applies only to blue/green deployments; remove this option"
+            )
         if options.observation:
             raise InvalidRequest(
-                "--observation: a rolling deployment is planned from its services too, and an "
-                "observation lacks them; leave the option out"
+                "--observation applies only to blue/green deployments, because the file lacks "
+                "the ECS service data that a rolling plan needs; remove this option"
             )
         with readable_errors(self.service.names):
             if options.output == "text" and not _is_installed(self.service):
@@ -215,8 +219,12 @@ class GuardViews(Views):
         under_way = service.deployments.describe(state.busy) if state.busy else None
         deployment = (under_way.undoes or under_way.id) if under_way else None
         if options.deployment not in (None, deployment):
-            now = f"{deployment} is" if deployment else "none is"
-            raise InvalidRequest(f"--deployment: {options.deployment} is not under way; {now}")
+            now = (
+                f"the current deployment is {deployment}"
+                if deployment
+                else "no deployment is running"
+            )
+            raise InvalidRequest(f"--deployment: {options.deployment} is not in progress; {now}")
         deployed = () if under_way else service.settings.ecs_services
         prospect = replace(
             predict(service, state, deployed, bakes=not under_way),
@@ -233,11 +241,11 @@ class GuardViews(Views):
             takes = estimate.text
         if options.output == "json":
             return as_json(prospect), prospect.safe
-        about = "No deployment is under way, so this plan is for the next one."
+        about = "No deployment is in progress, so this plan is for the next one."
         if hold:
             about = f"Deployment {deployment} is held. This is what `quorumshift resume` would do."
         elif deployment:
-            how = "being rolled back" if prospect.stopped else "under way"
+            how = "being rolled back" if prospect.stopped else "in progress"
             about = f"Deployment {deployment} is {how}."
         rows = with_services(service, state.services, plan.rows_of(prospect))
         return plan.as_text(prospect, about, rows, width(), takes), prospect.safe
@@ -267,17 +275,24 @@ class GuardViews(Views):
         why = named(verdict.sentence, self.names(state.seen))
         sick = verdict.decision is not Decision.PROCEED
         if sick and takes_a_fix(*as_the_guard_sees(service, state.seen, state.services)):
-            return Order(waits=[f"`quorumshift status` says if it needs you: {why}"])
+            return Order(
+                waits=[
+                    "the cluster is unhealthy (check `quorumshift status` for any manual steps): "
+                    f"{why}"
+                ]
+            )
         if sick and self.repairs(request) and not state.seen.unsupported:
-            return Order(waits=[f"a node that is not healthy goes first: {why}"])
+            return Order(waits=[f"an unhealthy node will be replaced first: {why}"])
         if verdict.decision is Decision.ABORT:
             return Order(refusals=[why])
         if verdict.decision is Decision.WAIT:
-            return Order(waits=[f"waited for: {why}"])
+            return Order(waits=[f"the deployment will wait for the cluster to settle: {why}"])
         bakes = not request.skip_bake  # which moves the leadership
         prospect = predict(service, state, self._deployed_by(request), bakes=bakes)
         if not prospect.safe:
-            return Order(refusals=[f"not all nodes can be replaced: {prospect.plan.sentence}"])
+            return Order(
+                refusals=[f"some nodes cannot be replaced safely: {prospect.plan.sentence}"]
+            )
         return Order(f"{plan.summary(prospect)}; `quorumshift plan` shows each step")
 
     def _deployed_by(self, request: Request) -> Sequence[str]:
@@ -313,7 +328,7 @@ class GuardViews(Views):
         others = OtherNodes(self._deployments.definitions, state, services, new)
         if request.every_node:
             names = and_list([service.name for service in services[1:]])
-            found = replace(found, others=f"{names} get this image, and the same changes")
+            found = replace(found, others=f"the same image and changes will be applied to {names}")
         try:
             warnings = others.warnings(every_node=bool(request.every_node))
         except DeploymentRefused as why:
@@ -326,7 +341,7 @@ class GuardViews(Views):
         course = [
             ("others", preview.others),
             ("nodes", preview.handover or "one at a time, the leader last"),
-            *(("approval", f"needed before {then}: `quorumshift approve`") for then in asks),
+            *(("approval", f"required before {then}; run `quorumshift approve`") for then in asks),
         ]
         return preview_page(preview, course)
 
@@ -335,8 +350,9 @@ class GuardViews(Views):
         with contextlib.suppress(MissingResource):  # the services are gone
             if self._reader.is_deploying():
                 return (
-                    "Nothing was removed: a deployment is under way or held, and without the locks "
-                    "ECS would stop its old voters at once. Let it end, or run `quorumshift stop`."
+                    "Nothing was removed, because a deployment is in progress or held. Without "
+                    "the locks, ECS would stop the old voters immediately. Wait for the "
+                    "deployment to finish, or run `quorumshift stop`."
                 )
         return ""
 

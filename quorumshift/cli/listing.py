@@ -88,7 +88,12 @@ def rows_of(
     def row_of(guard: InstalledGuard) -> GuardRow:
         row = GuardRow(guard.name, guard.cluster, guard.services, guard.release)
         if not guard.variables:
-            return replace(row, trouble="its functions do not exist; look at its stack")
+            return replace(
+                row,
+                trouble=(
+                    "the guard's Lambda functions were not found; check its CloudFormation stack"
+                ),
+            )
         for read in (_Reader.phase, _Reader.troubles, _Reader.health):
             try:
                 with readable_errors(Names(guard.name)):

@@ -110,7 +110,7 @@ _WEAKENING = frozenset(
     }
 )
 """Options that switch a safeguard off. They are never suggested: a guess is pasted unread."""
-_ALL = "`quorumshift --help` lists all commands"
+_ALL = "Run `quorumshift --help` to list all commands"
 _ECS_DEPLOYMENT_ID = re.compile(r"(?=.*[A-Z])[\w-]{21}")
 """It may begin with a hyphen. No option has a capital letter."""
 
@@ -218,18 +218,18 @@ def _options(top: argparse.ArgumentParser, command: str) -> list[str]:
 
 def _no_command(word: str) -> str:
     if not word:
-        return f"name a command, as in `quorumshift doctor`. {_ALL}"
+        return f"a command is required, such as `quorumshift doctor`. {_ALL}"
     if word.startswith("-"):
-        return f"name a command before {word}, as in `quorumshift status {word}`. {_ALL}"
-    return f"there is no command {word!r}.{_nearest(_ELSEWHERE.get(word, word), COMMANDS)} {_ALL}"
+        return f"put the command before {word}, as in `quorumshift status {word}`. {_ALL}"
+    return f"unknown command {word!r}.{_nearest(_ELSEWHERE.get(word, word), COMMANDS)} {_ALL}"
 
 
 def _no_option(command: str, word: str, known: Iterable[str]) -> str:
-    every = f"`quorumshift {command} --help` lists all options"
+    every = f"Run `quorumshift {command} --help` to list all options"
     if not word.startswith("-"):
-        return f"{word!r} is one word too many. {every}"
+        return f"unexpected argument {word!r}. {every}"
     option = word.partition("=")[0]
-    return f"there is no option {option}.{_nearest(option, known)} {every}"
+    return f"unknown option {option}.{_nearest(option, known)} {every}"
 
 
 def _nearest(word: str, known: Iterable[str]) -> str:

@@ -42,7 +42,7 @@ class ObserverViews(GuardViews):
         services = self.service.settings.ecs_services if command == "unlock" else ()
         if any(self.service.protection.ending_within(name, math.inf) for name in services):
             return ""
-        return f"nothing was done: {REFUSAL}"
+        return f"nothing was changed: {REFUSAL}"
 
     def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
         observation, limits = as_the_guard_sees(self.service, seen, self._reader.services())
@@ -61,7 +61,7 @@ class ObserverViews(GuardViews):
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
-        report = "not known: the guard's table does not answer"
+        report = "unknown: cannot read the guard's DynamoDB table"
         seen = None
         with contextlib.suppress(Transient):
             seen = self._deployments.store.named(Journal.SIGHTINGS).read()
@@ -80,7 +80,10 @@ class ObserverViews(GuardViews):
         }, nodes
 
     def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
-        tell(f"{NOT_GUARDED} The plan is what it would do without deployment.observe_only.")
+        tell(
+            f"{NOT_GUARDED} This plan shows what the guard would do without "
+            "deployment.observe_only."
+        )
         return super().plan(options)
 
     def why_needed(self) -> str:

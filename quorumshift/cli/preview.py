@@ -54,9 +54,9 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     if choice.image and choice.image != service.definitions.image(live):
         notes += _rolled_back(service, choice.image)
     if request.skip_snapshot:
-        notes.append("no snapshot is saved before this deployment")
+        notes.append("no snapshot will be saved before this deployment")
     if request.skip_bake:
-        notes.append(f"no node bakes, so {RISKS_OF_SKIPPING[Rule.BAKING]}")
+        notes.append(f"the bake time is skipped, so {RISKS_OF_SKIPPING[Rule.BAKING]}")
     notes += _pre_deploy_notes(service, request)
     rings = ringing(service)
     if request.ignore_alarms:
@@ -64,14 +64,14 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     elif request.ignore_firing_alarms:
         notes += [f"alarm {one.name} is already firing and will be ignored" for one in rings]
     elif (hold and not hold.frozen) or (rings and views.repairs(replace(request, as_served=False))):
-        notes += [f"alarm {one.name} fires already, so it does not stop this one" for one in rings]
+        notes += [f"alarm {one.name} is already firing, so it will be ignored" for one in rings]
     elif replaces:
         notes += [_must_end(alarm) for alarm in rings]
     else:
         refusals += [_stops(alarm) for alarm in rings]
     handover = ""
     if hold:
-        notes.append(f"it takes the place of {hold.deployment}, which is held: {hold.cause}")
+        notes.append(f"this deployment replaces {hold.deployment}, which is held: {hold.cause}")
     elif active is None:
         order = views.order(request)
         handover = order.summary
@@ -144,13 +144,13 @@ def pin_file(
     if placeholders and container not in placeholders:
         raise InvalidRequest(
             f"{file.path}: the sidecar {placeholders[0]['name']} has an image placeholder, but "
-            f"--image is for {container['name']}; write the sidecar's image into the file"
+            f"--image applies to {container['name']}; set the sidecar's image in the file"
         )
     try:
         if not image:
             service.images.check(container.get("image", ""))
     except InvalidRequest as error:
-        raise InvalidRequest(f"{file.path}: {error}. Or add --image") from error
+        raise InvalidRequest(f"{file.path}: {error}. Alternatively, pass --image") from error
     if image or service.images.can_look_up(container["image"]):
         container["image"] = service.images.resolve(image or with_tag(container["image"]))
     for other in placeholders:
@@ -176,8 +176,8 @@ def _running(service: Service, active: str | None) -> tuple[list[str], list[str]
     last = service.executions.latest()
     if last is not None and last.running:
         return [], [
-            f"the execution {last.name} runs and has no deployment yet; if it creates one first, "
-            "this one is refused"
+            f"execution {last.name} is running but has not created a deployment yet. If it "
+            "creates one first, your deployment will be refused"
         ]
     return [], []
 
@@ -202,15 +202,15 @@ def _frozen(service: Service, request: Request) -> list[str]:
     """Describe the freeze in effect now, as the deployed settings define it."""
     usual = service.configuration.deployment
     why = why_frozen(usual.freezes, usual.freeze_time_zone, time.time())
-    return [f"{why}; --override-freeze WHY deploys all the same"] * bool(
+    return [f"{why}; to deploy anyway, add --override-freeze WHY"] * bool(
         why and not (request.override_freeze or request.goes_back)
     )
 
 
 def _busy(active: str, whose: str = "") -> str:
     return (
-        f"deployment {active} is under way{whose}; wait for its end (quorumshift watch), stop it "
-        "(quorumshift stop), or deploy in its place (quorumshift deploy --replace)"
+        f"deployment {active} is in progress{whose}. Wait for it to finish (quorumshift watch), "
+        "stop it (quorumshift stop), or replace it (quorumshift deploy --replace)"
     )
 
 
@@ -221,24 +221,24 @@ def ringing(service: Service) -> tuple[Alarm, ...]:
 
 def _stops(alarm: Alarm) -> str:
     return (
-        f"alarm {alarm.name} is in ALARM state ({alarm.reason}): the deployment would be rolled "
-        "back at once. To deploy a fix, add --ignore-firing-alarms. To return to the previous "
-        "revision, run `quorumshift rollback`"
+        f"alarm {alarm.name} is in ALARM state ({alarm.reason}), so the deployment would be "
+        "rolled back immediately. To deploy a fix, add --ignore-firing-alarms. To return to the "
+        "previous revision, run `quorumshift rollback`"
     )
 
 
 def _must_end(alarm: Alarm) -> str:
     return (
-        f"alarm {alarm.name} is in ALARM state ({alarm.reason}); if it still is when the other "
-        "deployment has ended, this one is rolled back at once, unless you add "
+        f"alarm {alarm.name} is in ALARM state ({alarm.reason}). If it is still firing when the "
+        "other deployment ends, yours will be rolled back immediately, unless you add "
         "--ignore-firing-alarms"
     )
 
 
 def _ignored(rings: tuple[Alarm, ...]) -> list[str]:
     names = "; ".join(f"{one.name} ({one.reason})" for one in rings)
-    now = f"; in ALARM state now: {names}" if rings else ""
-    return [f"no alarm stops this deployment{now}. Watch it yourself"]
+    now = f". Currently in ALARM state: {names}" if rings else ""
+    return [f"this deployment ignores all alarms, so monitor it yourself{now}"]
 
 
 def checked(request: dict[str, Any], usual: Deployment) -> Request:

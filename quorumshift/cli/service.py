@@ -189,14 +189,15 @@ class Service(Wiring):
         except ObservationFailed as failure:
             if error_code(failure).startswith("AccessDenied"):
                 tell(
-                    f"quorumshift goes by {options.config}, which may differ from what is "
-                    "installed, because the caller lacks cloudformation:GetTemplate"
+                    "Cannot read the installed configuration without the "
+                    f"cloudformation:GetTemplate permission. Using {options.config}, which may "
+                    "differ."
                 )
         installed, verb = configuration_of(self.installed), getattr(options, "verb", "")
         if verb != "install" and (keys := changed_keys(installed, written)):
             tell(
-                f"{options.config} differs from the installed guard in {and_list([*keys])}. That "
-                "has no effect until you run `quorumshift install`."
+                f"{options.config} differs from the installed guard in {and_list([*keys])}. Run "
+                "`quorumshift install` to apply the changes."
             )
         return written if verb in _OF_THE_FILE else installed or written
 
@@ -214,9 +215,9 @@ class Service(Wiring):
             if _is_missing(failure):
                 install = command_line("install", self.options, with_file=True)
                 return (
-                    f"there is no guard {self.names.root} in {self.account.region}; run "
-                    f"`{install}`. If you expected one, check the region and the profile, or run "
-                    f"`{command_line('list', self.options)}`"
+                    f"guard {self.names.root} not found in {self.account.region}. To install it, "
+                    f"run `{install}`. If it should already exist, check your Region and profile, "
+                    f"or run `{command_line('list', self.options)}`"
                 )
         return ""
 
@@ -294,15 +295,18 @@ class Service(Wiring):
         if found is not None:
             return found
         if text == "latest" and self.settings.observe_only:
-            raise NotThere("this guard only observes; `quorumshift status` shows what it has seen")
+            raise NotThere(
+                "there are no executions, because the guard is in observe-only mode. Run "
+                "`quorumshift status` to see what it has observed"
+            )
         if text == "latest":
             raise NotThere(
-                f"nothing was ever deployed through {self.names.deploy}; start with "
-                "`quorumshift deploy`"
+                f"state machine {self.names.deploy} has no executions yet. To start a deployment, "
+                "run `quorumshift deploy`"
             )
         raise NotThere(
-            f"there is no execution {text!r} of {self.names.deploy}; "
-            "`quorumshift history` lists them"
+            f"execution {text!r} not found in state machine {self.names.deploy}. Run "
+            "`quorumshift history` to list executions"
         )
 
 
@@ -316,8 +320,8 @@ def _load(options: argparse.Namespace) -> Configuration:
         if "guard" not in options or os.path.exists(options.config):
             raise
         raise InvalidConfiguration(
-            f"{error}. An installed guard needs no file: run `{command_line('list', options)}`, "
-            "and give --guard NAME"
+            f"{error}. To use an installed guard without a configuration file, find its name with "
+            f"`{command_line('list', options)}` and pass --guard NAME"
         ) from None
 
 

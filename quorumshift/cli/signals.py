@@ -32,7 +32,7 @@ def interrupt(number: int, _frame: FrameType | None) -> NoReturn:
 
 def leave(_signal: int, _frame: FrameType | None) -> NoReturn:
     """Handle a signal that arrives before a command has started anything."""
-    os.write(2, b"quorumshift: interrupted before anything had started\n")
+    os.write(2, b"quorumshift: interrupted before the command started\n")
     os._exit(_INTERRUPTED)
 
 

@@ -58,7 +58,7 @@ class Views:
     def actions(self, most: int) -> Sequence[LoggedAction]:
         """Return a guard's last actions, newest first."""
         raise InvalidRequest(
-            '--actions: only the engine "rolling" logs its actions; for the steps of a blue/green '
+            '--actions requires the "rolling" engine. To see the steps of a blue/green '
             "deployment, run `quorumshift report`"
         )
 
@@ -133,10 +133,14 @@ class Views:
         seen = look.cluster
         verdict = cluster.verdict(seen)
         refusals = [verdict.sentence] if verdict.decision is Decision.ABORT else []
-        waits = [f"waited for: {verdict.sentence}"] if verdict.decision is Decision.WAIT else []
+        waits = (
+            [f"the deployment will wait for the cluster to settle: {verdict.sentence}"]
+            if verdict.decision is Decision.WAIT
+            else []
+        )
         prospect = preview_handover(seen, Colour.GREEN, cluster.dialect, cluster.policy)
         if prospect.plan.decision is PlanDecision.BLOCKED and not refusals:
-            refusals.append(f"the votes cannot be handed over: {prospect.plan.sentence}")
+            refusals.append(f"the vote handover is blocked: {prospect.plan.sentence}")
         summary = f"{goal_of(prospect)}; `quorumshift plan` shows each step"
         return Order(summary if len(prospect.plan.path) > 1 else "", refusals, waits)
 
@@ -216,7 +220,7 @@ def _from_file(name: str) -> ClusterState:
     except (BadFile, ValueError) as error:
         where = "standard input" if name == "-" else name
         what = error.located if isinstance(error, BadFile) else error
-        raise BadObservation(f"{where}: this is not an observation: {what}") from None
+        raise BadObservation(f"{where}: not a valid observation: {what}") from None
 
 
 def _live(options: argparse.Namespace, service: Service) -> tuple[str | None, ClusterState]:

@@ -22,8 +22,10 @@ from quorumshift.report.reading import Document
 PAUSE_SECONDS = 3.0
 MOST_EXECUTIONS = 50
 """How many executions one run of a tool may cause."""
-UNCHANGED = "Unchanged: ECS has deployed nothing."
-NO_QUEUE_IN_OUTAGE = "The cluster is down or rejects writes, so your deployment starts now."
+UNCHANGED = "Unchanged: no ECS deployment was started."
+NO_QUEUE_IN_OUTAGE = (
+    "The cluster is down or rejecting writes, so your deployment will start without waiting."
+)
 _SHOWS_SECONDS = 9.0
 """How long ECS may take to show a deployment."""
 _NOTICES_SECONDS = 45.0
@@ -89,15 +91,15 @@ def wait_for_outcome(
     outcome = _verdict(guard, before, deadline, tool_failed=bool(tool_error))
     if outcome.code is ExitCode.ROLLED_BACK and (later := guard.active()):
         # A script may have taken the bad version on to its next service.
-        why = f"deployment {later} is under way or held; `quorumshift status` shows it"
+        why = f"deployment {later} is still in progress or held; see `quorumshift status`"
         outcome = replace(outcome, errors=(*outcome.errors, why))
     if not tool_error:
         return outcome
     if outcome.record and outcome.code is ExitCode.DEPLOYED:
         tool_error += (
-            ", although what it had begun is deployed. It may have left services out: read its "
-            "error, and run it again. If it gave up waiting for ECS, see "
-            "`quorumshift manual pipelines`"
+            ", but the deployment that it started succeeded. Some services may not have been "
+            "updated, so check its error output and run it again. If it timed out waiting for "
+            "ECS, see `quorumshift manual pipelines`"
         )
     code = outcome.code if outcome.code is ExitCode.ROLLED_BACK else ExitCode.BROKEN
     return replace(outcome, code=code, errors=(*outcome.errors, tool_error))
@@ -128,7 +130,10 @@ def _verdict(guard: Guard, before: Baseline, deadline: float, *, tool_failed: bo
                 return failure
             if record["ending"] == ExecutionResult.DEPLOYED:
                 if good and _is_rollback(record):
-                    why = f"{record['execution']} has rolled back what {good['execution']} deployed"
+                    why = (
+                        f"your deployment ({good['execution']}) succeeded, but execution "
+                        f"{record['execution']} then rolled it back"
+                    )
                     return Outcome(ExitCode.ROLLED_BACK, record, (why,))
                 good = record
             unfollowed_since = time.monotonic()
@@ -142,13 +147,16 @@ def _verdict(guard: Guard, before: Baseline, deadline: float, *, tool_failed: bo
         began_nothing = is_shown and active == before.active
         if began_nothing and guard.is_held():
             why = (
-                f"nothing new was deployed, and deployment {active} is still held; "
-                "`quorumshift status` says why, and how to end that"
+                f"nothing new was deployed, and deployment {active} is still held. Run "
+                "`quorumshift status` for the cause and next steps"
             )
             return Outcome(ExitCode.BROKEN, errors=(why,))
         is_overdue = time.monotonic() - unfollowed_since >= 2 * EVERY_SECONDS
         if is_overdue or (began_nothing and tool_failed):
-            why = f"no execution follows {active}; `quorumshift status` says whether it is held"
+            why = (
+                f"no Step Functions execution is tracking deployment {active}. Run "
+                "`quorumshift status` to check whether it is held"
+            )
             return Outcome(ExitCode.BROKEN, errors=(why,))
         time.sleep(PAUSE_SECONDS)
 
@@ -201,10 +209,13 @@ def _is_rollback(record: Document) -> bool:
 def _at_rest(good: Document | None, given_up: str) -> Outcome:
     """Return the outcome if no execution has failed. ``good``: the last that has deployed."""
     if given_up:
-        why = f"ECS has rolled it back by itself: {given_up}"
+        why = f"ECS rolled back the deployment automatically: {given_up}"
         return Outcome(ExitCode.ROLLED_BACK, errors=(why,))
     return Outcome(ExitCode.DEPLOYED, good, unchanged=good is None)
 
 
 def _timed_out(command: str) -> str:
-    return f"--timeout has passed; the deployment goes on, and `quorumshift {command}` shows it"
+    return (
+        "timed out (--timeout), but the deployment is still running. Check it with "
+        f"`quorumshift {command}`"
+    )

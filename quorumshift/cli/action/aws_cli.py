@@ -65,11 +65,11 @@ def call(
         )
     except FileNotFoundError:
         raise CallFailed(
-            "", "there is no AWS CLI on this runner; install it in a step before this one"
+            "", "the AWS CLI is not installed on this runner; install it in an earlier step"
         ) from None
     if done.returncode:
         code = _CODE.search(done.stderr)
-        said = " ".join(done.stderr.split()) or f"the AWS CLI ended with {done.returncode}"
+        said = " ".join(done.stderr.split()) or f"the AWS CLI exited with code {done.returncode}"
         name = code[1] if code else ""
         raise CallFailed(name, said, passing=_is_passing(name, said))
     return _read(operation, done.stdout)
@@ -98,7 +98,11 @@ def invoke(function: str, event: dict[str, Any]) -> dict[str, Any]:
     if "FunctionError" not in answer:
         with contextlib.suppress(ValueError, TypeError):
             return dict(json.loads(text))
-    raise CallFailed("", f"{function} has answered {text[:300]}", passing=True)
+    raise CallFailed(
+        "",
+        f"Lambda function {function} returned an unexpected response: {text[:300]}",
+        passing=True,
+    )
 
 
 def register(definition: dict[str, Any]) -> str:
@@ -112,8 +116,11 @@ def register(definition: dict[str, Any]) -> str:
         except CallFailed as error:
             said = re.sub(r", value: .*?(?=, type: <class)", "", str(error))
             if error.code.startswith("AccessDenied"):
-                said += "; set github.register = true for the stack's role, and deploy the stack"
-            raise CallFailed(error.code, f"task-definition: not registered: {said}") from None
+                said += (
+                    "; to grant the stack's role this permission, set github.register = true and "
+                    "redeploy the stack"
+                )
+            raise CallFailed(error.code, f"task-definition: registration failed: {said}") from None
     return str(answer["taskDefinition"]["taskDefinitionArn"])
 
 
@@ -131,8 +138,8 @@ def _read(operation: str, text: str) -> dict[str, Any]:
         said = f"printed {' '.join(text.split())[:80]!r}" if text.strip() else "printed nothing"
         raise CallFailed(
             "",
-            f"the AWS CLI {said} for {operation} and called that a success: something that is not "
-            "AWS answered; look at the runner's proxy and endpoints",
+            f"the AWS CLI reported success for {operation} but {said}, which is not a valid AWS "
+            "response. Check the runner's proxy and endpoint settings",
             passing=True,
         )
     return answer

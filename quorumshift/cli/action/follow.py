@@ -28,13 +28,14 @@ from quorumshift.report.views import view_of
 from quorumshift.report.web.page import PageModel, as_html
 
 _AGAIN = (
-    "This run had started its execution before. A re-run deploys nothing: it follows that execution"
+    "This workflow run already started an execution. Instead of deploying again, this re-run "
+    "follows that execution"
 )
 _NOTHING_NAMED = (
-    "image, source and task-definition are all empty, so the revision that serves is deployed "
-    "again. If that is meant, write task-definition: current. If an earlier job should have set "
-    "the image: GitHub drops an output that holds a secret, such as a masked account id, so pass "
-    "only the tag or the digest"
+    "The image, source and task-definition inputs are all empty, so the current revision will be "
+    "redeployed. If you intended that, set task-definition: current. If the image comes from an "
+    "earlier job, pass only the tag or digest, because GitHub drops job outputs that contain a "
+    "secret, such as a masked account ID."
 )
 
 
@@ -61,7 +62,7 @@ class ExecutionFollower:
         Raises ``CallFailed``, and ``BadInput`` if the existing one has a different input.
         """
         if self._asked.names_nothing:
-            self._log.warning("Nothing new is deployed", _NOTHING_NAMED)
+            self._log.warning("Redeploying the current revision", _NOTHING_NAMED)
         current = int(self._environment.get("GITHUB_RUN_ATTEMPT") or 1)
         attempt = attempt_to_follow(self._asked, current, self._every)
         self._asked = self._asked.for_attempt(attempt)
@@ -84,8 +85,9 @@ class ExecutionFollower:
             found = self._patiently("describe-execution", execution_arn=self._asked.execution)
             if found["input"] != self._asked.input:
                 raise BadInput(
-                    f"this job's execution {self._asked.name} was asked for something else: "
-                    f"{found['input']}; a job can deploy only once, so use another job"
+                    f"this job already started execution {self._asked.name} with different input: "
+                    f"{found['input']}. A job can deploy only once, so move this step to another "
+                    "job"
                 ) from None
             self._log.say(f"{_AGAIN}, whose status is {found['status']}.")
         self._put_out("execution-arn", self._asked.execution)
@@ -138,7 +140,10 @@ class ExecutionFollower:
     def finish(self, found: Document) -> int:
         """Write the summary and the outputs, and return the exit code."""
         ending = ExecutionResult(found["ending"])
-        again = "To try again, start a new run: a re-run of this one only reports it."
+        again = (
+            "To try again, start a new workflow run. Re-running this job only reports the same "
+            "result."
+        )
         if ending in RETRIED:
             again = "No deployment was created. To try again, re-run this job."
         self._put_out("ending", ending)
@@ -189,15 +194,21 @@ class ExecutionFollower:
         """Report that the job stops following while the deployment continues, and how to stop
         it."""
         text = f"{why} {self.how_it_is_left()}"
-        self._log.error("No longer followed", text)
+        self._log.error("Stopped following the deployment", text)
         self._summarise(markdown(text))
 
     def how_it_is_left(self) -> str:
         """Describe what continues, and name the command that stops it safely."""
         known = self._execution is not None
-        goes_on = "The deployment goes on" if known else "If the execution was started, it goes on"
+        goes_on = (
+            "The deployment is still running"
+            if known
+            else "If the execution started, it is still running"
+        )
         back = f"quorumshift stop {self._asked.name}"
-        return f"{goes_on}. To stop it and {view_of(self._chronicle.document).stop_does}: {back}"
+        return (
+            f"{goes_on}. To stop it and {view_of(self._chronicle.document).stop_does}, run: {back}"
+        )
 
     def _summarise(self, footer: str) -> None:
         page = footer
@@ -220,12 +231,12 @@ def deploy(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
         following.start()
     except CallFailed as error:
         if error.passing:
-            following.leave(f"{error}. Whether it was started is not known.")
+            following.leave(f"{error}. Could not confirm whether the execution started.")
         else:
-            log.error("Not started", str(error))
+            log.error("Deployment not started", str(error))
         return ExitCode.BROKEN
     except KeyboardInterrupt:
-        following.leave("The job was cancelled, which ends only the waiting.")
+        following.leave("The job was cancelled.")
         return ExitCode.INTERRUPTED
     try:
         return following.finish(following.follow())
@@ -233,5 +244,5 @@ def deploy(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
         following.leave(f"{error}.")
         return ExitCode.BROKEN
     except KeyboardInterrupt:
-        following.leave("The job was cancelled, which ends only the waiting.")
+        following.leave("The job was cancelled.")
         return ExitCode.INTERRUPTED

@@ -92,8 +92,8 @@ def asked(environment: Mapping[str, str]) -> Asked:
     machine = environment.get("QUORUMSHIFT_STATE_MACHINE", "")
     if not _MACHINE.fullmatch(machine):
         raise BadInput(
-            f"state-machine: {machine!r} is not the ARN of a state machine; give the output "
-            "Deploy of the service's stack"
+            f"state-machine: {machine!r} is not a state machine ARN; use the Deploy output from "
+            "the service's CloudFormation stack"
         )
     name = _name(environment)
     request = _request(environment)
@@ -101,13 +101,13 @@ def asked(environment: Mapping[str, str]) -> Asked:
     outcome = environment.get("QUORUMSHIFT_OUTCOME", "").strip()
     skip_queue = bool(_flag(environment, "skip-queue"))
     if skip_queue and wait != BEFORE:
-        raise BadInput("skip-queue: only applies to the step with wait: before; move it there")
+        raise BadInput("skip-queue: move this input to the step that has wait: before")
     if wait or outcome:
         _check_waiting(wait, outcome, request)
         return Asked(machine, name, "{}", "", wait=wait, outcome=outcome, skip_queue=skip_queue)
     file = str(request.get("taskDefinition", ""))
     if names_a_file(file) and "source" in request:
-        raise BadInput("source and task-definition: only one of them may say what to deploy")
+        raise BadInput("source and task-definition cannot be used together; remove one")
     try:
         definition = read_definition(file, environment) if names_a_file(file) else None
         if definition:
@@ -132,37 +132,37 @@ def _fill_placeholder(definition: dict[str, Any], path: str, image: str) -> None
         if not is_full_uri and len(definition["containerDefinitions"]) > 1:
             raise BadInput(
                 f"image: {path} has several containers, so {container['image']} needs a full "
-                f"image URI, not {image!r}; write <registry>/<name>:<tag>"
+                f"image URI, not {image!r}; use <registry>/<name>:<tag>"
             )
         container["image"] = image
 
 
 def _check_waiting(wait: str, outcome: str, request: Mapping[str, object]) -> None:
     if outcome and wait != AFTER:
-        raise BadInput("outcome: is only for a step with wait: after; write that, or leave it out")
+        raise BadInput("the outcome input requires wait: after. Set that, or remove outcome")
     if wait not in (BEFORE, AFTER):
-        raise BadInput(f"wait: {wait!r} is not usable; write {BEFORE} or {AFTER}")
+        raise BadInput(f"wait: {wait!r} is not valid; use {BEFORE} or {AFTER}")
     if wait == AFTER and outcome not in _OUTCOMES:
         raise BadInput(
-            f"outcome: {outcome!r} is not usable; write ${{{{ steps.ID.outcome }}}}, with the id "
-            "of the step that deploys"
+            f"outcome: {outcome!r} is not valid; use ${{{{ steps.ID.outcome }}}}, where ID is the "
+            "id of your deployment step"
         )
     if keys := sorted(request.keys() - {"initiator"}):
         inputs = re.sub("([A-Z])", r"-\1", ", ".join(keys)).lower()
-        raise BadInput(f"wait: a step that waits deploys nothing; leave out {inputs}")
+        raise BadInput(f"wait: cannot be combined with deployment inputs; remove {inputs}")
 
 
 def _flag(environment: Mapping[str, str], name: str) -> bool | None:
     text = environment.get(f"QUORUMSHIFT_{name.upper().replace('-', '_')}", "").strip()
     if text not in ("", "true", "false"):
-        raise BadInput(f"{name}: {text!r} is not usable; write true or false")
+        raise BadInput(f"{name}: {text!r} is not valid; use true or false")
     return text == "true" if text else None
 
 
 def _name(environment: Mapping[str, str]) -> str:
     run, job = environment.get("GITHUB_RUN_ID", ""), environment.get("GITHUB_JOB", "")
     if not run:
-        raise BadInput("GITHUB_RUN_ID is missing: this is meant to run in a job of GitHub Actions")
+        raise BadInput("GITHUB_RUN_ID is not set; this action must run in a GitHub Actions job")
     return re.sub(r"[^A-Za-z0-9_-]", "-", f"github-{run}-{job}")[:_LONGEST_NAME]
 
 
@@ -189,7 +189,7 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
     if source := environment.get("QUORUMSHIFT_SOURCE", "").strip():
         parts = _SOURCE.fullmatch(source)
         if not parts:
-            raise BadInput(f"source: {source!r} is not usable; write owner/name@<commit>")
+            raise BadInput(f"source: {source!r} is not valid; use owner/name@<commit>")
         request["source"] = parts.groupdict()
     return request
 

@@ -35,8 +35,8 @@ from quorumshift.report.guard_view import is_outage
 from quorumshift.report.reading import Document
 from quorumshift.report.record import titled
 
-_GOES_ON = "A deployment that has begun goes on; `quorumshift status` shows it."
-_RIGHTS = "`quorumshift manual pipelines` lists the permissions that waiting needs."
+_GOES_ON = "Any deployment in progress will continue. Check it with `quorumshift status`."
+_RIGHTS = "See `quorumshift manual pipelines` for the required permissions."
 
 
 def wait(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
@@ -46,10 +46,10 @@ def wait(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
         return step.before() if inputs.wait == BEFORE else step.after()
     except CallFailed as error:
         advice = f"{_RIGHTS} {_GOES_ON}" if error.code.startswith("AccessDenied") else _GOES_ON
-        log.error("No verdict", f"{error}. {advice}")
+        log.error("Deployment result unknown", f"{error}. {advice}")
         return ExitCode.BROKEN
     except KeyboardInterrupt:
-        log.error("No verdict", f"The job was cancelled, which ends only the waiting. {_GOES_ON}")
+        log.error("Deployment result unknown", f"The job was cancelled. {_GOES_ON}")
         return ExitCode.INTERRUPTED
 
 
@@ -74,14 +74,14 @@ class _WaitingStep:
                 overtaken = execution
         baseline = Baseline.of(self, next(iter(self._newest()), ""), overtaken)
         self._baseline.write_text(json.dumps(asdict(baseline)), encoding="utf-8")
-        self._log.say("Ready. The step with wait: after judges what is deployed from now on.")
+        self._log.say("Ready to deploy. The 'wait: after' step will report the result.")
         return ExitCode.OK
 
     def _queue_behind(self, execution: str) -> bool:
         """Wait until an execution ends or reports an outage, and return whether it has ended."""
         self._log.say(
-            "An earlier deployment is under way, and must end first. For an urgent fix or revert, "
-            "cancel this job and set skip-queue: true on this step."
+            "Waiting for an earlier deployment to finish. For an urgent fix or revert, cancel "
+            "this job and set skip-queue: true on this step."
         )
         if self._follower(execution).follow(until=is_outage)["ending"] != ExecutionResult.RUNNING:
             return True
@@ -92,12 +92,14 @@ class _WaitingStep:
         """Wait for the verdict on what was deployed since the baseline, and report it."""
         if not self._baseline.exists():
             raise BadInput(
-                "wait: no step with wait: before has succeeded in this job for this state "
-                "machine; put one before the step that deploys"
+                "'wait: after' requires a successful 'wait: before' step for the same state "
+                "machine in this job. Add one before your deployment step"
             )
         baseline = Baseline(**json.loads(self._baseline.read_text(encoding="utf-8")))
         ended = self._inputs.outcome
-        tool_error = "" if ended == SUCCESS else f"the step that deploys has the outcome {ended}"
+        tool_error = (
+            "" if ended == SUCCESS else f"your deployment step did not succeed (outcome: {ended})"
+        )
         outcome = wait_for_outcome(self, baseline, tool_error)
         self._report(outcome)
         return outcome.code
@@ -118,7 +120,7 @@ class _WaitingStep:
         if record and ending is ExecutionResult.DEPLOYED:
             self._log.notice("quorumshift", titled(record))
         elif record:
-            self._log.error(titled(record), record["cause"] or "The earlier version serves again.")
+            self._log.error(titled(record), record["cause"] or "The previous version was restored.")
         for error in outcome.errors:
             self._log.error("quorumshift", error)
             add_to_summary(self._environment, f"{markdown(error)}\n")
@@ -157,7 +159,8 @@ class _WaitingStep:
             raise BadInput(f"wait: {answer['refusal']}")
         if "active" not in answer:
             raise BadInput(
-                f"wait: {function} does not say what ECS deploys. Waiting needs a guard of rolling "
-                "deployments that is as new as this action; upgrade it with `quorumshift install`"
+                f"wait: Lambda function {function} did not report the ECS deployment status. The "
+                "wait input requires a guard (rolling deployments) at least as new as this "
+                "action. Upgrade the guard with `quorumshift install`"
             )
         return answer

@@ -61,11 +61,11 @@ def _add_options(command: Any) -> None:
 def _decide(service: Service, options: argparse.Namespace, *, approved: bool) -> int:
     command = "approve" if approved else "reject"
     if hold := service.views.hold():
-        return say(command, f"nothing waits for an approval; {hold.sentence}", ExitCode.REFUSED)
+        return say(command, f"no approval is pending; {hold.sentence}", ExitCode.REFUSED)
     running = service.deployments.active()
     if running is None or options.deployment not in (None, running):
-        text = f"{running} is under way, not {options.deployment}"
-        return say(command, text if running else "no deployment is under way", ExitCode.REFUSED)
+        text = f"the deployment in progress is {running}, not {options.deployment}"
+        return say(command, text if running else "no deployment is in progress", ExitCode.REFUSED)
     try:
         pause, said = service.approver.decide(
             running,
@@ -84,7 +84,7 @@ def _decide(service: Service, options: argparse.Namespace, *, approved: bool) ->
         "reason": said.reason,
     }
     words = service.messages
-    then = f"{words.after_approval(pause)} next" if approved else words.after_rejection
+    then = f"next, {words.after_approval(pause)}" if approved else words.after_rejection
     text = f"Deployment {running} was {said.reason}; {then}. Follow it with `quorumshift watch`."
     put(options.output, document, lambda: text)
     return ExitCode.OK

@@ -72,7 +72,7 @@ def _synth(options: argparse.Namespace) -> int:
     if code == ExitCode.DEPLOYED:
         for file in files:
             warn_of_open_points(file)
-        put_text(f"written to {output}; {_next_step(options.format, output)}")
+        put_text(f"Generated {output}. {_next_step(options.format, output)}.")
     return code
 
 
@@ -80,18 +80,21 @@ def warn_of_open_points(file: Path) -> None:
     """Name the lines that ``init`` has marked, because it could not settle them."""
     lines = enumerate(read_text(file).splitlines(), 1)
     if marked := [str(number) for number, line in lines if line.lstrip().startswith("# TO DO")]:
-        tell(f"{file} still has a TO DO in line {and_list(marked)}; settle it before you install")
+        tell(
+            f"Resolve the remaining TO DO comments in {file} (line {and_list(marked)}) before you "
+            "install."
+        )
 
 
 def _next_step(format_: str, output: Path) -> str:
     if format_ == "cdk":
-        return f"`npx aws-cdk deploy --app {output} --all` deploys it"
+        return f"To deploy, run `npx aws-cdk deploy --app {output} --all`"
     # Terraform takes a source that does not begin with a dot for a registry's address.
     source = output.as_posix() if output.is_absolute() else f"./{output.as_posix()}"
     block = f'module "guard" {{ source = "{source}" }}'
     return (
-        f"add `{block}` to your Terraform files, without depends_on, then run `terraform init` and "
-        "`terraform apply`. It needs the AWS provider 5.0 or later"
+        f"Add `{block}` to your Terraform configuration, without depends_on, then run "
+        "`terraform init` and `terraform apply`. The module requires AWS provider 5.0 or later"
     )
 
 

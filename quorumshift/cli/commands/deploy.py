@@ -223,12 +223,12 @@ def start(
     name = options.execution_name or default_name(datetime.now(UTC), initiator)
     if not _NAME.fullmatch(name):
         what = (
-            f"--execution-name {name!r}: write 1 to {LONGEST_NAME} letters, digits, '-' and '_', "
-            "and do not begin with '-'"
+            f"--execution-name {name!r} is not valid; use 1 to {LONGEST_NAME} letters, digits, "
+            "'-' or '_', and do not start with '-'"
         )
         return say(command, what, ExitCode.USAGE)
     if not (options.yes or options.dry_run) and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        what = "there is no terminal to ask you on; add --yes to deploy without a question"
+        what = "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
         return say(command, what, ExitCode.USAGE)
     return explained(
         command,
@@ -276,7 +276,7 @@ def launch(
 ) -> int:
     """Start the execution, and follow it if the options say so. Returns the exit code."""
     execution, new = service.executions.start(name, request)
-    tell(f"{'started' if new else 'was started before'}: {execution.id}")
+    tell(f"{'started' if new else 'already started'}: {execution.id}")
     if link := execution_page(execution.id):
         tell(f"console: {link}")
     return _followed(command, service, execution, options)
@@ -297,8 +297,8 @@ def _registered(
     _, contents = pin_file(service, file, image)
     if not earlier.startswith("arn:") or changes(definitions.contents(earlier), contents):
         raise InvalidRequest(
-            f"the execution {known.name} deploys something else than {file.path}; give another "
-            "--execution-name"
+            f"execution {known.name} already exists, and its task definition differs from "
+            f"{file.path}; use a different --execution-name"
         )
     return earlier
 
@@ -318,8 +318,8 @@ def _previewed(
     if (pause := ASKS.get(options.wait_until)) and pause.name not in checked.approval:
         then = service.messages.after_approval(pause)
         raise InvalidRequest(
-            f"--wait-until {options.wait_until}: nobody is asked before {then}; add "
-            f"--approval-at {pause.name}"
+            f"--wait-until {options.wait_until}: this deployment does not wait for approval "
+            f"before {then}; add --approval-at {pause.name}"
         )
     goes_back = command == "rollback"
     preview = gather(service, replace(checked, as_served=goes_back), file)
@@ -329,7 +329,7 @@ def _previewed(
             too_old = too_old or requests.why_not_copied(service, request, preview)
         preview = replace(preview, refusals=(too_old,) if too_old else ())
     if goes_back and preview.steps and (minutes := preview.steps[-1].minute):
-        offer = f"the traffic takes {minutes} min to go back; --now moves all of it at once"
+        offer = f"shifting traffic back takes {minutes} min; add --now to shift it all at once"
         preview = replace(preview, notes=(offer, *preview.notes))
     tell(service.views.preview_page(preview))
     return preview
@@ -353,15 +353,16 @@ def _refused(
 ) -> int | None:
     """Return the exit code if a check or the operator refuses the deployment."""
     if preview.refusals:
-        return say(command, f"nothing was started: {preview.refusals[0]}", ExitCode.REFUSED)
+        return say(command, f"deployment not started: {preview.refusals[0]}", ExitCode.REFUSED)
     if options.dry_run:
-        return say(command, "nothing was started, because this is a dry run", ExitCode.DEPLOYED)
-    risk = ", though no alarm will stop it" if unwatched else ""
-    risk = ", though it cannot be undone" if preview.irreversible else risk
-    stops = " and stop the one under way" if preview.replaces else ""
-    if options.yes or confirmed(f"{command} this{stops}{risk}? [y/N] "):
+        return say(command, "dry run complete; nothing was started", ExitCode.DEPLOYED)
+    risk = " with all alarms ignored" if unwatched else ""
+    risk = ", even though it cannot be undone" if preview.irreversible else risk
+    kind = "rollback" if command == "rollback" else "deployment"
+    action = "Stop the current deployment and start" if preview.replaces else "Start"
+    if options.yes or confirmed(f"{action} this {kind}{risk}? [y/N] "):
         return None
-    return say(command, "nothing was started, because you said no", ExitCode.REFUSED)
+    return say(command, "cancelled; nothing was started", ExitCode.REFUSED)
 
 
 def _followed(
@@ -371,7 +372,7 @@ def _followed(
         return follow(command, service, execution, options, until=options.wait_until)
     code = conclude(service, execution, options.output)
     if execution.running:
-        tell(f"follow it with: quorumshift watch {execution.name}")
+        tell(f"Follow it with: quorumshift watch {execution.name}")
     return code
 
 

@@ -61,13 +61,13 @@ def _run(options: argparse.Namespace) -> int:
     if options.output == "text":
         put_out(_guards_page(account.region, rows))
         if sys.stderr.isatty():
-            tell("searching for clusters without a guard; 1,000 services take over a minute")
+            tell("Searching for unguarded clusters (over a minute for 1,000 services)...")
     unguarded, trouble = [], ""
     try:
         with readable_errors(names):
             unguarded = find_unguarded(PacedEcs(client("ecs"), SystemClock()), guards)
     except ObservationFailed as error:
-        trouble = f"the search for clusters without a guard failed: {error}"
+        trouble = f"could not search for unguarded clusters: {error}"
     if options.output == "json":
         lists = {"guards": to_json(rows), "unguarded": to_json(tuple(unguarded))}
         put_out(as_json({**lists, "trouble": trouble}))
@@ -85,7 +85,7 @@ def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
     from quorumshift.report.wrapping import folded, width
 
     if not rows:
-        return f"There is no guard in {region}."
+        return f"No guards found in {region}."
     columns = ("guard", "cluster", "quorum", "healthy", "phase", "release")
     cells = [
         {
@@ -110,13 +110,13 @@ def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
     lines += (line for one in rows if one.trouble for line in folded(f"{one.guard}: ", one.trouble))
     for row in (row for row in rows if row.reported):
         status = f"`quorumshift status --guard {row.guard} --region {region}`"
-        lines += folded(f"{row.guard}: ", f"reported {', '.join(row.reported)}; see {status}")
+        lines += folded(f"{row.guard}: ", f"open alerts: {', '.join(row.reported)}; see {status}")
     return "\n".join(lines)
 
 
 def _unguarded_page(region: str, unguarded: Sequence[Unguarded]) -> str:
     """Each command has a line of its own, and stays whole, so that it can be pasted."""
-    lines = ["", "These look like clusters, and have no guard:"]
+    lines = ["", "These services appear to run clusters but have no guard:"]
     for one in unguarded:
         which = f"{one.cluster}/{','.join(one.services)} --region {region}"
         lines += [f"{one.server}, {one.nodes} nodes:", f"  quorumshift init --from-service {which}"]

@@ -99,13 +99,13 @@ def _run(options: argparse.Namespace) -> int:
     files = pages()
     if given not in files:
         return say(
-            "manual", f"there is no page {given!r}; choose from {', '.join(files)}", ExitCode.USAGE
+            "manual", f"unknown page {given!r}; choose from {', '.join(files)}", ExitCode.USAGE
         )
     text = files[given].read_text(encoding="utf-8")
     if anchor and anchor not in (found := sections(text)):
         return say(
             "manual",
-            f"there is no section {anchor!r}; choose from {', '.join(found)}",
+            f"unknown section {anchor!r}; choose from {', '.join(found)}",
             ExitCode.USAGE,
         )
     put_out((sections(text)[anchor] if anchor else text).rstrip())

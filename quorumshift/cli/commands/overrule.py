@@ -29,8 +29,8 @@ def overruler(service: Service) -> Overruler:
 
     if not service.node_by_node:
         raise InvalidRequest(
-            'only the engine "rolling" has a guard to overrule; to end a blue/green deployment, '
-            "run `quorumshift stop`"
+            'this command requires the "rolling" engine. To stop a blue/green deployment, run '
+            "`quorumshift stop`"
         )
     deployments = cast(RollingDeployments, service.deployments)
     lambdas, reconciler = service.client("lambda", 10), service.names.function(RECONCILE)
@@ -85,17 +85,24 @@ def _unlock(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.data import to_json
 
     if bool(options.nodes) == options.all:
-        raise InvalidRequest("name some nodes, or write --all; `quorumshift status` lists them")
+        raise InvalidRequest(
+            "specify either the nodes to unlock or --all. Run `quorumshift status` to list the "
+            "nodes"
+        )
     if options.seconds > _LONGEST_SECONDS:
-        raise InvalidRequest("--for: at most 48h; to remove the guard, run `quorumshift uninstall`")
+        raise InvalidRequest(
+            "--for cannot exceed 48h. To remove the guard, run `quorumshift uninstall`"
+        )
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise InvalidRequest("there is no terminal to ask you on; add --yes to go on unasked")
+        raise InvalidRequest(
+            "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
+        )
     guard = overruler(service)
     by, why = first_line(options.initiator or somebody()), first_line(options.reason)
     unlock, risk = guard.planned(options.nodes, options.seconds, by, why)
     tell(risk)
-    if not options.yes and not confirmed(f"unlock {unlock.nodes}? [y/N] "):
-        return say("unlock", "nothing was changed, because you said no", ExitCode.REFUSED)
+    if not options.yes and not confirmed(f"Unlock {unlock.nodes}? [y/N] "):
+        return say("unlock", "cancelled; nothing was changed", ExitCode.REFUSED)
     document = {**to_json(unlock), "released": guard.unlock(unlock)}
     text = f"{unlock.text} When you are done, run `quorumshift resume`."
     put(options.output, document, lambda: text)
@@ -124,9 +131,12 @@ def _pause(service: Service, options: argparse.Namespace) -> int:
     by = first_line(options.initiator or somebody())
     why = first_line(options.reason)
     if not ((record := guard.unfinished()) and guard.pause(record, f"{by} ({why})" if why else by)):
-        why = "no deployment goes forward now; `quorumshift status` shows what is under way"
+        why = "no deployment is rolling out, so there is nothing to pause; see `quorumshift status`"
         return say("pause", why, ExitCode.REFUSED)
     service.views.log_overruling("pause", record.id, by, why)
-    text = f"Deployment {record.id} waits before its next node. To go on, run `quorumshift resume`."
+    text = (
+        f"Deployment {record.id} will pause before the next node. To continue, run "
+        "`quorumshift resume`."
+    )
     put(options.output, {"deployment": record.id, "message": text}, lambda: text)
     return ExitCode.OK

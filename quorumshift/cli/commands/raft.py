@@ -164,7 +164,11 @@ def _run(options: argparse.Namespace) -> int:
             groups.append(check.changes(nodes.spare))
     put_checks(options.output, groups)
     if stopped.is_set():
-        return say("raft", "interrupted; the page says what was put back", ExitCode.INTERRUPTED)
+        return say(
+            "raft",
+            "interrupted; the results above show which changes were reverted",
+            ExitCode.INTERRUPTED,
+        )
     bad = any(group.state is CheckState.FAIL for group in groups)
     return ExitCode.REFUSED if bad else FIT
 
@@ -180,16 +184,20 @@ def _refuse_misplaced(options: argparse.Namespace) -> None:
     from quorumshift.config.raft import Raft
 
     if options.spare and not options.change:
-        raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
+        raise InvalidRequest(
+            "--spare requires --change, because the test adds and removes a cluster member"
+        )
     if options.max_learners < 1:
-        raise InvalidRequest("--max-learners needs a number of at least 1")
+        raise InvalidRequest("--max-learners must be at least 1")
     if options.api and options.dialect not in (mapped := (registry.OWN_RAFT, registry.ANY_SERVER)):
-        raise InvalidRequest(f"--api needs --dialect {' or '.join(mapped)}")
+        raise InvalidRequest(f"--api requires --dialect {' or '.join(mapped)}")
     for key in ("without", "grpc", "max_learners"):  # each stands for the key of that name
         owners = [one.name for one in _kinds().values() if f"raft.{key}" in one.own_keys.exclusive]
         given = getattr(options, key)
         if given and given != getattr(Raft(), key) and options.dialect not in owners:
-            raise InvalidRequest(f"--{key.replace('_', '-')} needs --dialect {' or '.join(owners)}")
+            raise InvalidRequest(
+                f"--{key.replace('_', '-')} requires --dialect {' or '.join(owners)}"
+            )
 
 
 def _access(options: argparse.Namespace, nodes: Nodes) -> Access:
@@ -201,9 +209,12 @@ def _access(options: argparse.Namespace, nodes: Nodes) -> Access:
     known = replace(known, token=known.token or os.environ.get(TOKEN, ""))
     if not nodes.secure and (known.ca or known.certificate or options.tls_name):
         # A password beside them would go out unencrypted.
-        raise InvalidRequest("certificates and --tls-name need https:// in the URLs")
+        raise InvalidRequest("certificates and --tls-name require https:// URLs")
     if known.certificate and sys.platform != "linux":
-        _refuse_secret("has a key, which only Linux can keep in memory", "run the command there")
+        _refuse_secret(
+            "contains a private key, which can be loaded from memory only on Linux",
+            "run this command on Linux",
+        )
     access = Access(lambda: known, tls=nodes.secure, name=options.tls_name or nodes.name)
     try:
         access.refresh()
@@ -218,9 +229,11 @@ def _secret(file: Path) -> dict[str, Any]:
     try:
         values = read_json(file)
     except BadFile as error:
-        _refuse_secret(f"cannot be read ({error.located})", "name a JSON file, or /dev/stdin")
+        _refuse_secret(f"cannot be read ({error.located})", "pass a JSON file or /dev/stdin")
     if not isinstance(values, dict):
-        _refuse_secret("holds no JSON object", "see raft.secret in docs/reference/configuration.md")
+        _refuse_secret(
+            "must contain a JSON object", "see raft.secret in docs/reference/configuration.md"
+        )
     return values
 
 

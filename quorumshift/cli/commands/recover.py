@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 DONE = 0
 """The exit code if the cluster has a quorum, restored or not. Others: ``ExitCode``."""
 _LAST_RESORT = (
-    "Restore only if the data are lost or damaged. A node or a volume that still has them is newer "
-    "than any snapshot."
+    "Restore a snapshot only if the data is lost or corrupt. Data that survives on a node or "
+    "volume is newer than any snapshot."
 )
 _LONGEST_SECONDS = 900
 """The longest that a Lambda function may run."""
@@ -76,17 +76,17 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     snapshots = service.views.snapshots()
     if options.snapshot and options.snapshot not in [saved.location for saved in snapshots or ()]:
         raise InvalidRequest(
-            f"--snapshot: {options.snapshot} is not known as a snapshot of a guard of this "
-            "service; without the option, `recover` names one if there is any"
+            f"--snapshot: {options.snapshot} was not found among this service's guard snapshots. "
+            "Run `recover` without --snapshot to see whether one is available"
         )
     if service.settings.observe_only:
         return _leave_to_operator(service, _observed_plan(service), snapshots or (), options)
     if service.configuration.membership == STATIC:
         if not snapshots:
             raise InvalidRequest(
-                "cluster.membership is static, so quorumshift changes no members, and it knows of "
-                "no snapshot; start the lost nodes again under their ids, or follow the server's "
-                "own guide to recovery"
+                "cannot recover this cluster: no snapshot was found, and quorumshift does not "
+                "change the member list when cluster.membership is static. Restart the lost "
+                "nodes with their original member IDs, or follow your server's recovery guide"
             )
         return _leave_to_operator(service, _observed_plan(service), snapshots, options)
     lambdas = service.account.client("lambda", _LONGEST_SECONDS)
@@ -96,8 +96,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         return _leave_to_operator(service, found.plan, snapshots or (), options)
     if options.snapshot not in ("", found.plan.way):
         raise InvalidRequest(
-            "--snapshot: a voter still has its data, or the guard is of an earlier release; leave "
-            "the option out to see what can be done"
+            "cannot use --snapshot, because either a voter still has its data or the installed "
+            "guard is too old. Omit --snapshot to see the recovery plan"
         )
     if snapshots and (chosen := found.plan.snapshot) and chosen in snapshots:
         costs = (*found.plan.costs, *cautions(chosen, snapshots))
@@ -105,7 +105,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if (refused := _asked(service.names.root, found.plan, options)) is not None:
         if options.output == "json":
             _show(options, found)
-        return say("recover", f"nothing was done: {refused}", ExitCode.REFUSED)
+        return say("recover", f"nothing was changed: {refused}", ExitCode.REFUSED)
     if found.plan.can_be_saved and not options.no_snapshot:
         _save(function, found.plan.address)
     return _recover(function, found.plan, options)
@@ -119,11 +119,11 @@ def _observed_plan(service: Service) -> RecoveryPlan:
     try:
         cluster = service.observe_at_once.look(None).cluster
     except ObservationFailed as error:
-        return RecoveryPlan(RecoveryDecision.BY_HAND, f"The nodes cannot be observed: {error}.")
+        return RecoveryPlan(RecoveryDecision.BY_HAND, f"Cannot read the cluster's state: {error}.")
     if cluster.unsupported:
         return RecoveryPlan(RecoveryDecision.BY_HAND, " ".join(cluster.unsupported))
     if cluster.membership_unknown or not health_of(cluster, service.policy).leader:
-        return RecoveryPlan(RecoveryDecision.BY_HAND, "No quorum answers.")
+        return RecoveryPlan(RecoveryDecision.BY_HAND, "Could not reach a quorum of voters.")
     return RecoveryPlan(RecoveryDecision.NOTHING, "The cluster has a quorum.")
 
 
@@ -151,28 +151,31 @@ def _leave_to_operator(
 
 
 def _save(function: RecoverFunction, address: str) -> None:
-    tell(f"saving the data of {address} first")
+    tell(f"Saving a snapshot from {address}...")
     try:
-        tell(f"saved: {function.save(address)}")
+        tell(f"Snapshot saved: {function.save(address)}")
     except ObservationFailed:  # a line of its own: a long error is cut off
         tell(
-            f"nothing was changed, because the data of {address} could not be saved. With "
-            "--no-snapshot it starts again all the same."
+            f"Could not save a snapshot from {address}, so nothing was changed. To recover "
+            "without one, add --no-snapshot."
         )
         raise
 
 
 def _recover(function: RecoverFunction, plan: RecoveryPlan, options: argparse.Namespace) -> int:
-    long = "up to a quarter of an hour" if plan.snapshot else "about a minute"
+    long = "up to 15 minutes" if plan.snapshot else "about a minute"
     who = plan.address or "the service"
-    tell(f"looking twice, then {who} starts a cluster of its own; this takes {long}")
+    tell(
+        f"Rechecking the cluster twice, then restarting {who} as a new cluster. This takes {long}."
+    )
     try:
         found = function.recover(plan.way)
     except (ObservationFailed, KeyboardInterrupt):  # a running Lambda function cannot be stopped
         tell(
-            f"{who} may have started a cluster of its own, or may still do so: the function does "
-            f"not end with this command. Do not stop {'that' if plan.address else 'any'} task. "
-            "`quorumshift recover` shows how things stand."
+            f"The recovery Lambda function keeps running after this command exits, so {who} may "
+            "have started a new cluster or may still do so. Do not stop "
+            f"{'that' if plan.address else 'any'} task. Run `quorumshift recover` to check the "
+            "current state."
         )
         raise
     _show(options, found)
@@ -186,15 +189,23 @@ def _asked(name: str, plan: RecoveryPlan, options: argparse.Namespace) -> str | 
 
     tell(recovery_page(plan))
     if options.confirm is not None:
-        return None if options.confirm == name else f"the service is {name}, not {options.confirm}"
+        return (
+            None
+            if options.confirm == name
+            else f"--confirm must match the service name {name}, not {options.confirm}"
+        )
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        return f"there is no terminal to ask you on; add --confirm {name}"
-    how = "from the snapshot" if plan.snapshot else "again as a cluster of its own"
-    what = f"{plan.address} {how}" if plan.address else "a new cluster without any data"
-    if not confirmed(f"start {what}? [y/N] "):
-        return "you said no"
-    tell("this cannot be undone; type the name of the service to go on:")
-    return None if sys.stdin.readline().strip() == name else f"you did not type {name}"
+        return f"cannot ask for confirmation without a terminal; add --confirm {name}"
+    how = "from the snapshot" if plan.snapshot else "as a single-node cluster"
+    what = f"{plan.address} {how}" if plan.address else "a new, empty cluster"
+    if not confirmed(f"Start {what}? [y/N] "):
+        return "cancelled at the prompt"
+    tell("This cannot be undone. Type the service name to continue:")
+    return (
+        None
+        if sys.stdin.readline().strip() == name
+        else f"the name you typed does not match {name}"
+    )
 
 
 def _show(options: argparse.Namespace, found: Recovered) -> None:
@@ -213,11 +224,12 @@ def _page(found: Recovered) -> str:
         return recovery_page(found.plan)
     if not found.plan.address:
         return (
-            "A new, empty cluster runs, and users can write again. Do not deploy before "
-            "`quorumshift verify` says that the cluster is healthy."
+            "A new, empty cluster is running and accepting writes. Do not deploy until "
+            "`quorumshift verify` reports that the cluster is healthy."
         )
     return (
-        f"{found.plan.address} leads a cluster of its own, and users can write again. The other "
-        f"tasks join it now, one after the other: {found.next} `quorumshift plan` shows how far "
-        "they are. Do not deploy before `quorumshift verify` says that the cluster is healthy."
+        f"{found.plan.address} is now the leader of a single-node cluster that accepts writes. "
+        f"The other tasks will join one at a time. {found.next} Run `quorumshift plan` to check "
+        "their progress. Do not deploy until `quorumshift verify` reports that the cluster is "
+        "healthy."
     )

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 COMMAND = "replace"
 REPLACED = 0
-_NEW = ("a new task, which votes", "only new tasks")
+_NEW = ("a new task that has joined as a voter", "only new tasks")
 PAUSE_SECONDS = 2.0
 """The pause between two polls."""
 
@@ -59,7 +59,7 @@ def add_to(command: Any) -> None:
 def run(options: argparse.Namespace) -> int:
     """Replace the node; return the exit code."""
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        what = "there is no terminal to ask you on; add --yes to replace without a question"
+        what = "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
         return say(COMMAND, what, ExitCode.USAGE)
     return explained(COMMAND, options, lambda service: _run(service, options))
 
@@ -86,13 +86,15 @@ def _run(service: Service, options: argparse.Namespace) -> int:
             return say(COMMAND, f"nothing was changed: {refusal}", ExitCode.REFUSED)
         tell(_preview(look.cluster, node, cluster))
         if not options.yes and (why := _asked(look, node, cluster)):
-            return say(COMMAND, f"nothing was changed, because {why}", ExitCode.REFUSED)
+            return say(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
         found = Replacement(task_id(node.task), look.cluster.desired, time.time())
         _begin(service, found)
         service.views.log_overruling(COMMAND, found.task, somebody(), "")
     elif look.busy and look.cluster.desired <= found.tasks:
-        text = f"no task was added, because deployment {look.busy} is under way; if the node is "
-        return say(COMMAND, f"{text}still there afterwards, try again", ExitCode.REFUSED)
+        text = f"cannot add a replacement task while deployment {look.busy} is in progress."
+        return say(
+            COMMAND, f"{text} If the node still exists afterwards, try again", ExitCode.REFUSED
+        )
     elif (
         not look.busy
         and progress_of(found, look.cluster, cluster.policy) is ReplacementProgress.MOVING
@@ -100,13 +102,15 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         _begin(service, found)  # an earlier run may have stopped after the first step
     again = f"quorumshift {COMMAND} {found.task}"
     if not options.wait:
-        text = f"The replacement has begun, and ends by itself. Follow it with `{again}`."
+        text = (
+            f"The replacement has started and will finish automatically. Follow it with `{again}`."
+        )
         put(options.output, _document(found, "running"), lambda: text)
         return REPLACED
     try:
         return _follow(service, cluster, found, options)
     except KeyboardInterrupt:
-        text = f"the replacement goes on, and ends by itself; to follow it again: {again}"
+        text = f"the replacement continues in the background. To follow it again, run: {again}"
         return say(COMMAND, text, ExitCode.INTERRUPTED)
 
 
@@ -127,27 +131,45 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
     from quorumshift.domain.cluster.replacement import task_id
 
     task = task_id(node.task)
-    tell(f"{options.node} has dropped out. Its task {task} is stopped now, and ECS starts another.")
-    if not options.yes and not confirmed("stop it? [y/N] "):
-        return say(COMMAND, "nothing was changed, because you said no", ExitCode.REFUSED)
+    tell(
+        f"{options.node} has dropped out of the cluster. This command will stop its task {task} "
+        "immediately, and ECS will start a replacement."
+    )
+    if not options.yes and not confirmed("Stop the task? [y/N] "):
+        return say(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
     if not options.yes and not ((now := _hung(service, options)) and now.task == node.task):
-        return say(COMMAND, "nothing was changed: the cluster has changed", ExitCode.REFUSED)
+        return say(
+            COMMAND,
+            "the task was not stopped, because the cluster's state changed while waiting for "
+            "confirmation",
+            ExitCode.REFUSED,
+        )
     cluster = Cluster(service)
     before = cluster.look(None).cluster
     EcsServiceSize(*service.context.ecs_service).stop(task, "quorumshift replace: it hangs")
-    service.views.log_overruling(COMMAND, options.node, somebody(), "It hangs.")
+    service.views.log_overruling(COMMAND, options.node, somebody(), "The node was hung.")
     document = {"task": task, "tasks": 1 if service.settings.services else before.desired}
-    then = "`quorumshift status` shows when the next one votes"
+    then = "Run `quorumshift status` to check whether the new task has joined"
     if not options.wait:
-        put(options.output, {**document, "ending": "running"}, lambda: f"It is stopping. {then}.")
+        put(
+            options.output,
+            {**document, "ending": "running"},
+            lambda: f"The task is stopping. {then}.",
+        )
         return REPLACED
     known, minutes = {one.task for one in before.nodes}, service.settings.node_minutes
     deadline = time.time() + minutes * 60
     while not any(one.report and one.task not in known for one in _look(cluster).cluster.voters):
         if time.time() >= deadline:
-            return say(COMMAND, f"no successor after {minutes} minutes; {then}", ExitCode.BROKEN)
+            return say(
+                COMMAND, f"no new voter responded within {minutes} minutes. {then}", ExitCode.BROKEN
+            )
         time.sleep(PAUSE_SECONDS)
-    put(options.output, {**document, "ending": "replaced"}, lambda: "Replaced. A new task answers.")
+    put(
+        options.output,
+        {**document, "ending": "replaced"},
+        lambda: "Replaced. The new task is responding.",
+    )
     return REPLACED
 
 
@@ -162,39 +184,39 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
     task = _task_of(options, state.seen, state.tasks)
     its = next((one for one in state.services if task in one.tasks), None)
     if state.busy or its is None:
-        why = f"{options.node} has no task that runs on, and ECS starts another by itself"
-        why = f"deployment {state.busy} is under way" if state.busy else why
+        why = f"{options.node} has no running task, and ECS will start one automatically"
+        why = f"deployment {state.busy} is in progress" if state.busy else why
         return say(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
     prospect = predict(service, state, [its.name])
     if not prospect.safe:
-        why = f"the cluster cannot spare it: {prospect.plan.sentence}"
+        why = f"stopping this node is not safe: {prospect.plan.sentence}"
         return say(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
     restarts = any(turn.restarts for turn in prospect.order)
     rows = {
-        "deploys": f"the service {its.name} again, with the revision that it has",
-        "leaves": summary(prospect),
-        "successor": f"starts {'after' if restarts else 'before'} the node has stopped",
+        "service": f"{its.name} will be redeployed with its current revision",
+        "order": summary(prospect),
+        "new task": f"starts {'after' if restarts else 'before'} the old task stops",
     }
     tell("\n".join(line for name, text in rows.items() for line in folded(f"{name:<11}", text)))
     nodes = "the node" if its.desired == 1 else f"all {its.desired} nodes"
-    if not options.yes and not confirmed(f"replace {nodes} of {its.name}? [y/N] "):
-        return say(COMMAND, "nothing was changed, because you said no", ExitCode.REFUSED)
+    if not options.yes and not confirmed(f"Replace {nodes} in service {its.name}? [y/N] "):
+        return say(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
     name, request = default_name(datetime.now(UTC), who := somebody()), {"restart": its.name}
     execution, _ = service.executions.start(name, {**request, "initiator": who})
     document = {"task": task_id(task), "tasks": its.desired, "ending": "running"}
-    goes_on = f"ends by itself. Follow it with `quorumshift watch {name}`"
+    goes_on = f"will finish automatically. Follow it with `quorumshift watch {name}`"
     if not options.wait:
-        put(options.output, document, lambda: f"The replacement has begun, and {goes_on}.")
+        put(options.output, document, lambda: f"The replacement has started and {goes_on}.")
         return REPLACED
     try:
         execution = show_to_the_end(service, execution, options)
     except KeyboardInterrupt:
-        return say(COMMAND, f"the replacement goes on, and {goes_on}", ExitCode.INTERRUPTED)
+        return say(COMMAND, f"the replacement is still running and {goes_on}", ExitCode.INTERRUPTED)
     if execution.status != "SUCCEEDED":
         refused = ending(execution.status, service.executions.place(execution.id))
         code = ExitCode.REFUSED if refused is ExecutionResult.REFUSED else ExitCode.BROKEN
-        return say(COMMAND, execution.cause or f"the execution {name} was stopped", code)
-    text = f"Replaced. The service {its.name} has {_NEW[its.desired > 1]}."
+        return say(COMMAND, execution.cause or f"execution {name} was stopped", code)
+    text = f"Replaced. Service {its.name} now runs {_NEW[its.desired > 1]}."
     put(options.output, {**document, "ending": "replaced"}, lambda: text)
     return REPLACED
 
@@ -228,7 +250,7 @@ def _begin(service: Service, found: Replacement) -> None:
         raise
     except BaseException:
         again = f"quorumshift {COMMAND} {found.task}"
-        tell(f"the replacement may have begun only in part; to complete it: {again}")
+        tell(f"The replacement may have only partly started. To complete it, run: {again}")
         raise
 
 
@@ -246,13 +268,13 @@ def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
         return named[0]
     node = seen.node(Nodes(seen).find(text) or "")
     if node is None:
-        raise InvalidRequest(f"there is no node {text!r}; `quorumshift status` lists them")
+        raise InvalidRequest(f"node {text!r} not found; run `quorumshift status` to list the nodes")
     if options.yes:
         raise InvalidRequest(
-            f"{text} passes from node to node, so it may be another one by now; with --yes, "
-            f"give the address ({node.address})"
+            f"the label {text} cannot be used with --yes, because it may now refer to a different "
+            f"node; use the address instead ({node.address})"
         )
-    tell(f"{text} is only a place in the list of nodes; at this moment {node.address} has it")
+    tell(f"The label {text} can move between nodes. It currently refers to {node.address}.")
     return node
 
 
@@ -266,17 +288,20 @@ def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
 
     seen, policy = look.cluster, cluster.policy
     if look.busy:
-        return f"deployment {look.busy} is under way and replaces every node"
+        return f"deployment {look.busy} is in progress and will replace every node"
     if node.task is None:
-        return f"{node.address} has no task that runs on, so its vote leaves by itself"
+        return (
+            f"{node.address} has no running task, so it will be removed from the member list "
+            "automatically"
+        )
     if node.colour is not Colour.BLUE:
-        return f"{node.address} does not belong to the tasks that serve"
+        return f"{node.address} is not one of the tasks that serve production traffic"
     if not policy.reconcile:
-        return "with [raft] reconcile = false the votes do not follow the tasks"
+        return "the new task would not become a voter, because [raft] reconcile = false"
     if other := seen.replacement:
         return (
-            f"the task {other.task} is being replaced; follow it with `quorumshift {COMMAND} "
-            f"{other.task}`, and then try again"
+            f"task {other.task} is already being replaced. Wait for it with "
+            f"`quorumshift {COMMAND} {other.task}`, then try again"
         )
     later = imagine_replacement(seen, node.address, policy)
     found = plan(later, goal_for(later, Colour.BLUE), cluster.dialect, policy)
@@ -287,16 +312,16 @@ def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
 def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:
     """Ask the operator, and return why nothing may be done, or empty. The answer may take long, so
     the cluster is observed again."""
-    if not confirmed(f"replace {node.address}? [y/N] "):
-        return "you said no"
+    if not confirmed(f"Replace {node.address}? [y/N] "):
+        return "cancelled at the prompt"
     now = cluster.look(None)
     same = next((each for each in now.cluster.nodes if each.task == node.task), None)
     if same is None:
-        return f"the task of {node.address} has ended meanwhile"
+        return f"the task at {node.address} has already stopped"
     if refusal := _refusal(now, same, cluster):
         return refusal
     if now.cluster.desired != look.cluster.desired:
-        return f"the service wants {now.cluster.desired} tasks by now; try again"
+        return f"the service's desired count has changed to {now.cluster.desired}; try again"
     return ""
 
 
@@ -307,12 +332,16 @@ def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
     leads = health_of(seen, cluster.policy).leader is node
     zone = f" in {node.zone}" if node.zone else ""
     rows = {
-        "leaves": f"{node.address}{zone}, task {(node.task or '').rpartition('/')[2]}",
-        "first": f"the service wants {seen.desired + 1} tasks, and the new one gets a vote; "
-        "automatic scaling is suspended",
-        "then": f"{'leadership moves, ' if leads else ''}its vote is removed, and its task is "
-        "stopped",
-        "after": f"the service wants {seen.desired} tasks again, and scales as before",
+        "node": f"{node.address}{zone}, task {(node.task or '').rpartition('/')[2]}",
+        "first": (
+            f"suspend auto scaling, raise the desired count to {seen.desired + 1}, and make the "
+            "new task a voter"
+        ),
+        "then": (
+            f"{'transfer leadership, ' if leads else ''}remove the old node's vote and stop its "
+            "task"
+        ),
+        "finally": f"set the desired count back to {seen.desired} and restore auto scaling",
     }
     return "\n".join(line for name, text in rows.items() for line in folded(f"{name:<11}", text))
 
@@ -328,7 +357,7 @@ def _follow(
     while True:
         look = _look(cluster)
         if look.busy:
-            text = f"deployment {look.busy} has begun, and replaces every node"
+            text = f"deployment {look.busy} has started and will replace every node"
             return say(COMMAND, text, ExitCode.BROKEN)
         text = _standing(look.cluster, cluster)
         if text != told:
@@ -336,12 +365,15 @@ def _follow(
             told = text
         progress = service.replacer.follow(found, look.cluster, cluster.policy)
         if progress is ReplacementProgress.LATE:
-            text = "it could not leave in time and stays; `quorumshift plan` says what is wrong"
+            text = (
+                "timed out removing the node, so it is still a member. Run `quorumshift plan` to "
+                "see why"
+            )
             return say(COMMAND, text, ExitCode.BROKEN)
         if progress is ReplacementProgress.LEFT:  # by us, or by the periodic reconciler
             break
         time.sleep(PAUSE_SECONDS)
-    text = f"Replaced. The service wants {found.tasks} tasks, as before."
+    text = f"Replaced. The service's desired count is back to {found.tasks}."
     put(options.output, _document(found, "replaced"), lambda: text)
     return REPLACED
 
@@ -355,7 +387,7 @@ def _look(cluster: Cluster) -> ClusterState:
         except ObservationFailed as error:
             if time.monotonic() - began >= PATIENCE_SECONDS:
                 raise
-            tell(f"{error} (this command keeps trying, and the replacement goes on)")
+            tell(f"{error} (retrying; the replacement continues)")
         time.sleep(PAUSE_SECONDS)
 
 

@@ -89,8 +89,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     nodes, usual = service.node_by_node, service.configuration.deployment
     if nodes is None:
         raise InvalidRequest(
-            "only a rolling deployment is held, and this service has none; for one that waits for "
-            "an approval, use `quorumshift approve`"
+            "this command applies only to rolling deployments, and this service uses blue/green. "
+            "If a deployment is waiting for approval, run `quorumshift approve`"
         )
     guard = overruler(service)
     if not (options.skip or options.accept_cluster) and (
@@ -98,7 +98,9 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     ):
         return _done(service, options, done)
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise InvalidRequest("there is no terminal to ask you on; add --yes to go on unasked")
+        raise InvalidRequest(
+            "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
+        )
     if options.accept_cluster:
         return _accept(service, nodes, options)
     initiator = options.initiator if options.initiator is not None else somebody()
@@ -109,21 +111,24 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if (hold := nodes.hold()) is None and options.skip:
         return _skip(service, guard, Rule(options.skip), options)
     if hold is None:
-        return _refuse("no deployment is held; `quorumshift status` shows what is under way")
+        return _refuse("no deployment is held. Run `quorumshift status` to see the current state")
     if hold.twins:
         return _refuse(f"{hold.twins}. Next: {hold.ways}")
     frozen = why_frozen(usual.freezes, usual.freeze_time_zone, time.time())
     if frozen and not options.override_freeze:
-        return _refuse(f"{frozen}; --override-freeze WHY goes on all the same")
+        return _refuse(f"{frozen}; to continue anyway, add --override-freeze WHY")
     tell(f"Deployment {hold.deployment} is held: {hold.cause}. {nodes.serving()[1]}.")
     if not hold.frozen and (alarms := [one.name for one in ringing(service)]):
-        tell(f"These alarms fire now, and will not hold it again: {', '.join(alarms)}.")
+        tell(f"These alarms are already firing and will be ignored: {', '.join(alarms)}.")
     if options.skip:
         tell(_risk_of(Rule(options.skip)))
-    if not options.yes and not confirmed("replace its other nodes all the same? [y/N] "):
-        return _refuse("you said no")
+    if not options.yes and not confirmed("Replace the remaining nodes anyway? [y/N] "):
+        return _refuse("cancelled at the prompt")
     if nodes.hold() != hold or ((last := service.executions.latest()) and last.running):
-        return _refuse("somebody else is ending the hold; follow that with `quorumshift watch`")
+        return _refuse(
+            "someone else has already acted on the held deployment. Follow it with "
+            "`quorumshift watch`"
+        )
     if options.skip and (record := guard.unfinished()):
         guard.skip(record, Rule(options.skip))
         _log(service, options, f"skip {options.skip}", record.id)
@@ -145,22 +150,25 @@ def _give_back(service: Service, guard: Overruler, options: argparse.Namespace) 
     if unlock := guard.deployments.unlock_now():
         guard.relock(unlock)
         _log(service, options, "end unlock", unlock.nodes)
-        return f"The guard has {unlock.nodes} again. Check the locks with `quorumshift status`."
+        return (
+            f"The guard is protecting {unlock.nodes} again. Check the locks with "
+            "`quorumshift status`."
+        )
     if (record := guard.unfinished()) and record.paused and guard.pause(record, ""):
         _log(service, options, "resume", record.id)
-        return f"Deployment {record.id} goes on. Follow it with `quorumshift watch`."
+        return f"Deployment {record.id} resumed. Follow it with `quorumshift watch`."
     return ""
 
 
 def _skip(service: Service, guard: Overruler, rule: Rule, options: argparse.Namespace) -> int:
     if not (record := guard.unfinished()):
-        return _refuse("no deployment is under way; `quorumshift status` shows the last one")
+        return _refuse("no deployment is in progress. Run `quorumshift status` to see the last one")
     tell(_risk_of(rule))
-    if not options.yes and not confirmed(f"let deployment {record.id} pass it? [y/N] "):
-        return _refuse("you said no")
+    if not options.yes and not confirmed(f"Skip this rule for deployment {record.id}? [y/N] "):
+        return _refuse("cancelled at the prompt")
     guard.skip(record, rule)
     _log(service, options, f"skip {rule}", record.id)
-    text = f"Deployment {record.id} passes the rule {rule}. Follow it with `quorumshift watch`."
+    text = f"Deployment {record.id} will skip the {rule} rule. Follow it with `quorumshift watch`."
     return _done(service, options, text)
 
 
@@ -173,16 +181,21 @@ def _done(service: Service, options: argparse.Namespace, text: str) -> int:
 
 
 def _risk_of(rule: Rule) -> str:
-    return f"Without the rule {rule}, {RISKS_OF_SKIPPING[rule]}."
+    return f"If you skip the {rule} rule, {RISKS_OF_SKIPPING[rule]}."
 
 
 def _accept(service: Service, nodes: NodeByNode, options: argparse.Namespace) -> int:
-    tell("If the cluster that answers is a second or an empty one, its deployment loses the data.")
-    if not options.yes and not confirmed("guard it from now on? [y/N] "):
-        return _refuse("you said no")
+    tell(
+        "Check that the running cluster has your data. If you accept an empty or separate "
+        "cluster, a deployment will lose the original data."
+    )
+    if not options.yes and not confirmed("Accept this cluster? [y/N] "):
+        return _refuse("cancelled at the prompt")
     nodes.accept_cluster()
     _log(service, options, "accept cluster")
-    tell("The next healthy cluster that answers is the guarded one. Check `quorumshift status`.")
+    tell(
+        "The guard will protect the next healthy cluster that responds. Check `quorumshift status`."
+    )
     return ExitCode.OK
 
 

@@ -20,8 +20,9 @@ def why_must_guard(service: Service) -> str:
     if not (reader_of(service).is_deploying() or (last and last.running)):
         return ""
     return (
-        "The guard cannot go back to observing while a deployment is under way or held: without "
-        "the locks ECS would stop its old voters at once. Let it end, or run `quorumshift stop`."
+        "Cannot switch to observe-only mode while a deployment is in progress or held. Without "
+        "the locks, ECS would stop the old voters immediately. Wait for the deployment to "
+        "finish, or run `quorumshift stop`."
     )
 
 
@@ -30,8 +31,8 @@ def locks_released(service: Service) -> Iterator[None]:
     """Unlock all nodes until the stack's update has ended. If that has failed, the guard then locks
     them again. After an interruption CloudFormation goes on, and so does the unlock."""
     operator = overruler(service)
-    unlock, _ = operator.planned((), _UPDATE_SECONDS, somebody(), "the guard will only observe")
-    tell(f"{len(operator.unlock(unlock))} locks are released; nothing guards a deployment now.")
+    unlock, _ = operator.planned((), _UPDATE_SECONDS, somebody(), "switching to observe-only mode")
+    tell(f"Unlocked {len(operator.unlock(unlock))} tasks. Deployments are no longer guarded.")
     try:
         yield
     except StackFailed:

@@ -81,9 +81,12 @@ def _stop(service: Service, options: argparse.Namespace) -> int:
             code = follow("stop", service, successor, options)
             return ExitCode.ROLLED_BACK if code == ExitCode.DEPLOYED else code
         if nodes.is_deploying():
-            why = "no execution follows the rollback, and ECS waits; run `quorumshift doctor`"
+            why = (
+                "the rollback is blocked, because no Step Functions execution has started for "
+                "it. Run `quorumshift doctor`"
+            )
             return say("stop", why, ExitCode.BROKEN)
-        done = replace(done, text=f"deployment {done.deployment} is rolled back")
+        done = replace(done, text=f"deployment {done.deployment} was rolled back")
         put(options.output, {"execution": execution.name, **to_json(done)}, lambda: done.text)
         return ExitCode.ROLLED_BACK
     if options.wait and execution.running:
@@ -122,13 +125,13 @@ def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
             if service.deployments.describe(other).undoes:
                 return done
     except ObservationFailed as error:  # what was done must still be reported
-        text = f"{done.text}. It is not known whether another deployment is under way: {error}"
+        text = f"{done.text}. Could not check whether another deployment is in progress: {error}"
         return replace(done, text=text)
     if hold := service.views.hold():
-        return replace(done, text=f"{done.text}. But {hold.sentence}")
+        return replace(done, text=f"{done.text}. However, {hold.sentence}")
     text = (
-        f"{done.text}. Deployment {other} is under way, and was not stopped: name its execution "
-        "(`quorumshift history` lists them), or stop it in the AWS console if it has none"
+        f"{done.text}. Deployment {other} is still in progress. To stop it, pass its execution "
+        "name from `quorumshift history`, or use the AWS console if it has no execution"
     )
     return replace(done, text=text)
 
@@ -188,9 +191,11 @@ def _request(
     from quorumshift.cli.preview import ringing
 
     if options.now and (why := service.engine.refusals.get("--now")):
-        raise InvalidRequest(f"--now: {why}; leave the option out")
+        raise InvalidRequest(f"--now: {why}; remove this option")
     if options.no_bake and not service.node_by_node:
-        raise InvalidRequest("--no-bake: only a rolling deployment bakes a node; use --now")
+        raise InvalidRequest(
+            "--no-bake applies only to rolling deployments; for blue/green, use --now"
+        )
     target = {
         **_target(options.to, service, known),
         "approval": options.approval_at or bool(options.approval),
