@@ -136,7 +136,7 @@ def _writer(kind: type) -> Callable[[Any], Any]:
         return lambda value: {str(key): to_json(item) for key, item in value.items()}
     if issubclass(kind, _PLAIN):
         return lambda value: value
-    raise TypeError(f"{kind.__name__} has no JSON form here")
+    raise TypeError(f"{kind.__name__} cannot be serialized to JSON")
 
 
 def _write_dataclass(keys: tuple[tuple[str, str], ...], value: Any) -> dict[str, Any]:

@@ -39,7 +39,7 @@ class CaughtError:
         if isinstance(wrapped, dict) and wrapped.get("errorMessage"):
             return str(wrapped["errorMessage"])
         timeout = self.name in ("States.Timeout", "States.HeartbeatTimeout")
-        return self.cause or ("a function timed out" if timeout else "the cause is unknown")
+        return self.cause or ("a Lambda function timed out" if timeout else "the cause is unknown")
 
 
 @dataclass(frozen=True, slots=True)

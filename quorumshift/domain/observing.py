@@ -1,8 +1,10 @@
 """What is said wherever a guard only observes (``deployment.observe_only``)."""
 
-NOT_GUARDED = "NOTHING IS GUARDED: this guard only observes."
-HOW_TO_GUARD = "remove deployment.observe_only from the file, and run `quorumshift install`"
+NOT_GUARDED = "NOT PROTECTED: the guard is in observe-only mode."
+HOW_TO_GUARD = (
+    "remove deployment.observe_only from the configuration file and run `quorumshift install`"
+)
 REFUSAL = (
-    "this guard only observes, so it neither changes the cluster nor judges a deployment. Use your "
-    f"own tool alone; or, to guard the cluster, {HOW_TO_GUARD}"
+    "the guard is in observe-only mode, so it cannot change the cluster or verify a deployment. "
+    f"Use your deployment tool directly. To protect the cluster, {HOW_TO_GUARD}"
 )

@@ -14,7 +14,7 @@ VERSION = "0.5.0"
 """The version of all three distributions."""
 FORMAT = 3
 """The configuration format that this release writes. Formats 1 and 2 had no format key."""
-UPGRADE = "update the stacks first (docs/reference/upgrading.md)"
+UPGRADE = "upgrade the stacks first (docs/reference/upgrading.md)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,14 +36,14 @@ class StackRelease:
     def lacks(self, what: str) -> str:
         """Return the message for a command that needs ``what`` of these stacks."""
         return (
-            f"the stacks are of quorumshift {self.version}, which does not know {what}, and this "
-            f"command is {VERSION}; {UPGRADE}"
+            f"the stacks run quorumshift {self.version}, which does not support {what} (this CLI "
+            f"is {VERSION}); {UPGRADE}"
         )
 
     def refusal(self, request: Mapping[str, Any]) -> str:
         """Return why these stacks cannot take the request; empty: they can."""
         unknown = ", ".join(key for key in request if key not in self.request_keys)
-        return unknown and f"{self.lacks(f'{unknown} in a request')}, or leave that option out"
+        return unknown and f"{self.lacks(f'{unknown} in a request')}, or omit that option"
 
 
 _FORMAT_1 = StackRelease(

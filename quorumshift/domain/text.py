@@ -84,6 +84,14 @@ def _json_escape(found: re.Match[str]) -> str:
     return f"\\u{ord(found[0]):04x}"
 
 
+def as_sentence(text: str) -> str:
+    """End a clause with a full stop, and capitalize a leading "no" or "the". Any other first word
+    may be a name, which must keep its case."""
+    if text.startswith(("no ", "the ")):
+        text = text[0].upper() + text[1:]
+    return f"{text.rstrip('. ')}."
+
+
 def comma_list(names: Iterable[str]) -> str:
     """Join names as ``a, b, c``; ``none`` if there are none."""
     return ", ".join(names) or "none"

@@ -38,5 +38,5 @@ def save_if_due(executor: Executor, seconds: float) -> None:
         days = executor.settings.daily_snapshot_days
         for snapshot in expired(ports.snapshots.store.newest_first(), days, now):
             executor.execute(
-                DeleteSnapshot(snapshot.location, why="It has expired.", may_fail=True)
+                DeleteSnapshot(snapshot.location, why="The snapshot has expired.", may_fail=True)
             )

@@ -53,7 +53,10 @@ _LOOKS_BACK = 100
 
 def state_in_executions(executions: StepFunctionsExecutions, why: str) -> State:
     """Return what the newest execution with a record knows. ``why`` the table is of no use."""
-    print(one_line(f"quorumshift goes by ECS and the executions, because {why}"), file=sys.stderr)
+    print(
+        one_line(f"quorumshift: reading state from ECS and Step Functions instead, because {why}"),
+        file=sys.stderr,
+    )
     caches = (
         last_cache(executions.place(execution.id).document) for execution in executions.newest(5)
     )
@@ -183,15 +186,19 @@ class FleetReader:
         ):
             going = changing(services, beside if goes_back(request) else {})
             clauses = [
-                f"{name} gets {beside[name].revision.rpartition('/')[2]}"
+                f"{name} returns to {beside[name].revision.rpartition('/')[2]}"
                 for name in names
                 if name in going
             ]
             kept = [service.name for service in services if service.name not in going]
-            parts = [f"{and_list(clauses)}, as before"] if clauses else []
-            return "; ".join([*parts, f"no restart of {and_list(kept)}"] if kept else parts)
-        what = "their own revisions again" if same else "this image, and no other change"
-        return f"{and_list(names)} get {what}"
+            parts = [and_list(clauses)] if clauses else []
+            return "; ".join([*parts, f"{and_list(kept)} will not be restarted"] if kept else parts)
+        what = (
+            "be redeployed with their current revisions"
+            if same
+            else "get this image only, with no other changes"
+        )
+        return f"{and_list(names)} will {what}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,8 +218,12 @@ class RollingStopper(DeploymentStopper):
         if record.status is not Status.RUNNING and not is_held:
             return DeploymentStopper.stop(self, execution)
         if record.rolls_back and not self.deployments.situation(services).has_twins:
-            advice = "`quorumshift resume` goes on with it" if is_held else "let it end"
-            text = f"deployment {record.id} is itself a rollback, so it was not stopped; {advice}"
+            advice = (
+                "Run `quorumshift resume` to continue it" if is_held else "Wait for it to finish"
+            )
+            text = (
+                f"deployment {record.id} was not stopped because it is already a rollback. {advice}"
+            )
             return StopResult(StopEffect.NOTHING, text, record.id)
         if record.mark.irreversible and not record.converted and self._has_no_old_voter(record):
             return too_late(record.id)
@@ -227,11 +238,11 @@ class RollingStopper(DeploymentStopper):
                 )
                 why = deployments.apply(stop, Cache(record, Identity())).refusal
         if why:
-            advice = "Deploy a fixed version, or let this one go on"
-            text = f"deployment {record.id} was not stopped, because {why}. {advice}"
+            advice = "Deploy a fixed version, or let this deployment continue"
+            text = f"deployment {record.id} was not stopped because {why}. {advice}"
             return StopResult(StopEffect.NOTHING, text, record.id)
-        who = "the execution" if execution.running and not is_held else "a new execution"
-        text = f"deployment {record.id} is being rolled back, one node at a time; {who} follows it"
+        who = "the current execution" if execution.running and not is_held else "a new execution"
+        text = f"deployment {record.id} is rolling back one node at a time, tracked by {who}"
         return StopResult(StopEffect.STOPPED_DEPLOYMENT, text, record.id)
 
     def _wait_for_record(self, execution: Execution) -> Execution:
@@ -243,7 +254,10 @@ class RollingStopper(DeploymentStopper):
             if self.deployments.find(id_for(execution.id)):
                 break
             if not notified:
-                self.tell("the execution has just begun; its deployment is stopped in a moment")
+                self.tell(
+                    "the execution has just started; waiting for its deployment so that it can be "
+                    "stopped"
+                )
             notified = True
             self.clock.sleep(PAUSE)
             execution = self.executions.describe(execution.id)

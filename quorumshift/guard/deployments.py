@@ -200,8 +200,8 @@ class RollingDeployments:
                     definition = self.definitions(revision).contents(revision, image)
                 serving = self.fleet.definition(before.get(service.name, service.serving))
             reasons += (
-                f"the service {service.name} cannot be deployed one node at a time "
-                f"({finding.name}: {finding.seen}): {finding.fix}"
+                f"service {service.name} cannot be deployed one node at a time ({finding.name}: "
+                f"{finding.seen}): {finding.fix}"
                 for finding in judge(self.settings, service.described, definition, serving)
                 if finding.refuses
                 and not (finding.name == READY and self._was_good(service.name, definition))
@@ -237,7 +237,7 @@ class RollingDeployments:
             if applied := self.executor.save(Save(outcome.state, over=stored), must=kept is None):
                 break
         else:
-            raise Transient("others keep writing the guard's state; try again")
+            raise Transient("too many concurrent updates to the guard's state; try again")
         with self.executor.log.batch():
             return self._carry_out(outcome, applied, services)
 
@@ -281,7 +281,10 @@ class RollingDeployments:
         except Transient as error:
             if kept is None:
                 raise
-            print(one_line(f"quorumshift goes on without its table: {error}"), file=sys.stderr)
+            print(
+                one_line(f"quorumshift: continuing without the DynamoDB table: {error}"),
+                file=sys.stderr,
+            )
             return None
 
     def restore(

@@ -34,12 +34,16 @@ def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[
     cache = last_cache(data.data)
     applied = deployments.apply(endings.event_after_polls(data, last), cache)
     if (record := applied.state.record) is None:
-        raise DeploymentHeld(f"the record of {own} cannot be read")
+        raise DeploymentHeld(f"cannot read the record for deployment {own}")
     if record.id != own or record.status is Status.SUPERSEDED:
         return dict(_STOPPED)
     if record.status is Status.HELD:
-        gone = f". It is withdrawn from {and_list(applied.withdrawn)}" if applied.withdrawn else ""
-        raise DeploymentHeld(f"Deployment {own} cannot go on: {record.message}{gone}")
+        gone = (
+            f". The deployment was withdrawn from {and_list(applied.withdrawn)}"
+            if applied.withdrawn
+            else ""
+        )
+        raise DeploymentHeld(f"Deployment {own} cannot continue: {record.message}{gone}")
     cache = cache and replace(applied.kept_in(cache), tasks={}, counts={})
     had_ended = (last and last.deployment.undone_by) or record.status is Status.SUCCEEDED
     return {
@@ -87,7 +91,7 @@ def end_failed_execution(deployments: RollingDeployments, data: DeployState) -> 
             text = f"{left_text(left, record)}. {nodes_text(data, deployments.fleet.survey())}"
     except Exception as error:  # noqa: BLE001 # the execution must still reach its end
         left = left if left is Left.HELD else Left.LOCKED
-        text = f"The votes stay locked. This could not be done: {error}"
+        text = f"The voters remain locked. Cleanup failed: {error}"
     text = " ".join(text.split())
     messages = GuardMessages(sender_of(deployments.settings))
     is_touched = left is not Left.UNTOUCHED
@@ -105,6 +109,6 @@ def _stop_build(deployments: RollingDeployments, data: DeployState) -> str:
     if not data.build.id:
         return ""
     build = deployments.executor.execute(
-        StopBuild(data.execution.id, why="Its execution has failed.")
+        StopBuild(data.execution.id, why="The execution that started this build failed.")
     ).value
-    return f"Build {build} still ran and was stopped. " if build else ""
+    return f"Build {build} was still running and has been stopped. " if build else ""

@@ -124,7 +124,7 @@ class Executor:
     def _log_bootstrap(self, record: BootstrapRecord) -> None:
         """Log a change of the bootstrap's record. Most runs of a bootstrap only read it."""
         nodes = " ".join(node.address for node in record.nodes)
-        change = BootstrapChanged(why=f"Its state is now: {record.state}.")
+        change = BootstrapChanged(why=f"The bootstrap state changed to {record.state}.")
         self.log.add(change, Result(self.clock.now(), nodes))
 
     def _do(self, action: Action) -> object:
@@ -136,7 +136,7 @@ class Executor:
                 raise ChangeRefused(REFUSAL)
             case TakeStep(step, cluster, expires):
                 if self.clock.now() > expires:
-                    raise Transient("the nodes took too long to answer")
+                    raise Transient("the nodes took too long to respond")
                 ports.handover.apply(step, cluster)
             case RenewLocks(tasks):
                 ports.protection.lock(list(tasks), self.settings.policy.lock_minutes)
@@ -196,7 +196,7 @@ class Executor:
             case Overrule():
                 pass
             case _:
-                raise TypeError(f"this guard cannot do {type(action).__name__}")
+                raise TypeError(f"unsupported guard action: {type(action).__name__}")
         return None
 
     def _claim_turn(self, claim: ClaimTurn) -> bool:

@@ -25,9 +25,7 @@ CONTROLLER, NETWORK_MODE = "controller", "network mode"
 READY = "ready"
 """The finding on a declared server's container. Adding that must not close the way back."""
 _FEWEST_NODES = 3
-_SECOND_SERVICE = (
-    "create a second service beside it, and move to that (docs/blue-green/adopting.md)"
-)
+_SECOND_SERVICE = "create a second service and migrate to it (docs/blue-green/adopting.md)"
 _SHARED_STORAGE = {
     "efsVolumeConfiguration",
     "s3filesVolumeConfiguration",
@@ -69,8 +67,8 @@ def judge(
     desired = int(service["desiredCount"])
     node = _node_container(settings, definition or {})
     if settings.services and desired != 1 and not settings.pooled:
-        fix = "set its desired count to 1: each service of cluster.services runs one node"
-        return (Finding("tasks", f"it wants {desired}", fix),)
+        fix = "set the desired count to 1, because each service in cluster.services runs one node"
+        return (Finding("tasks", f"the desired count is {desired}", fix),)
     kind = registry.server_kind(settings.dialect)
     variables = {
         variable["name"]: variable.get("value", "") for variable in node.get("environment") or ()
@@ -97,14 +95,21 @@ def _obstacles(service: Json, definition: Json | None) -> Iterator[Finding]:
         yield Finding(CONTROLLER, controller, controller_fix(controller))
     elif strategy != "ROLLING":
         fix = (
-            'it shifts traffic, so it needs deployment.engine = "ecs" (docs/blue-green/adopting.md)'
+            'this strategy shifts traffic, so set deployment.engine = "ecs" '
+            "(docs/blue-green/adopting.md)"
         )
         yield Finding("strategy", strategy, fix)
     if service.get("schedulingStrategy") == "DAEMON":
-        why = "its tasks come and go with the instances, whatever their protection"
-        yield Finding("scheduling", "it is a daemon service", f"{why}; {_SECOND_SERVICE}")
+        why = "daemon tasks start and stop with their instances, even when protected"
+        yield Finding(
+            "scheduling", "the service uses DAEMON scheduling", f"{why}; {_SECOND_SERVICE}"
+        )
     if definition and definition.get("networkMode") == "none":
-        yield Finding(NETWORK_MODE, "none", f"nothing can reach its nodes; {_SECOND_SERVICE}")
+        yield Finding(
+            NETWORK_MODE,
+            "none",
+            f"the nodes are unreachable in this network mode; {_SECOND_SERVICE}",
+        )
 
 
 def _judge_host_ports(settings: Settings, service: Json, definition: Json) -> Iterator[Finding]:
@@ -114,7 +119,7 @@ def _judge_host_ports(settings: Settings, service: Json, definition: Json) -> It
     port = settings.raft_port
     if definition.get("networkMode") != "host" and port not in ports:
         yield Finding(
-            name, f"no container maps {port}", "add that port mapping, or correct raft.port"
+            name, f"no container maps port {port}", "add the port mapping, or fix raft.port"
         )
         return
     if settings.membership == STATIC:
@@ -122,10 +127,11 @@ def _judge_host_ports(settings: Settings, service: Json, definition: Json) -> It
     if moved := [
         number for number in (port, settings.raft_peer_port) if ports.get(number, number) != number
     ]:
-        fix = 'give it the same hostPort, or set cluster.membership = "static"'
+        fix = 'set hostPort to match containerPort, or set cluster.membership = "static"'
         yield Finding(
             name,
-            f"{moved[0]} has another port on the instance, so a new member's would be wrong",
+            f"port {moved[0]} maps to a different host port, so new members would be added with "
+            "the wrong port",
             fix,
         )
         return
@@ -134,7 +140,10 @@ def _judge_host_ports(settings: Settings, service: Json, definition: Json) -> It
         "minimumHealthyPercent", 100
     )
     if desired and -(-desired * minimum_percent // 100) >= desired:
-        problem = "a new task needs an instance without one, because no old task may stop first"
+        problem = (
+            "each new task needs a free instance, because ECS is not allowed to stop an old task "
+            "first"
+        )
         enough = 100 * (desired - 1) // desired
         fix = f"keep a spare instance, or set minimumHealthyPercent to {enough}"
         yield Finding(name, problem, fix, unsure=True)
@@ -144,7 +153,7 @@ def controller_fix(controller: str) -> str:
     """Say what to do about a service that ECS itself does not deploy."""
     fitting = registry.engine_of_controller(controller)
     then = f'set deployment.engine = "{fitting}"' if fitting else _SECOND_SERVICE
-    return f"rolling deployments need the controller ECS; {then}"
+    return f"rolling deployments require the ECS deployment controller; {then}"
 
 
 def _node_container(settings: Settings, definition: Json) -> Json:
@@ -191,24 +200,29 @@ def _judge_disk(kind: ServerKind, rejoins: bool | None, definition: Json, node: 
     """Judge whether a node finds its data again, or can do without."""
     volumes = _written_volumes(definition, node)
     if kept := volumes.get("instance"):
-        return Finding("disk", f"the volume {kept} outlives the task; the data must be on it")
+        return Finding(
+            "disk", f"volume {kept} is persistent; make sure that the data is stored there"
+        )
     if rejoins:
-        return Finding("disk", "a node may come back on an empty one")
+        return Finding("disk", "nodes can safely rejoin with an empty disk")
     if local := volumes.get("task"):
         fix = "make sure that a placement constraint keeps the task on that instance"
-        return Finding("disk", f"the volume {local} is on one instance", fix, unsure=True)
-    problem = "no volume outlives the task, so a node comes back under its old id on an empty disk"
+        return Finding("disk", f"volume {local} is local to one instance", fix, unsure=True)
+    problem = (
+        "there is no persistent volume, so a replaced node rejoins with its old member ID and an "
+        "empty disk"
+    )
     if rejoins is None:
         fix = (
-            "make sure that your server allows that: a node that has forgotten its log and its "
-            "vote can lose committed writes"
+            "make sure that your server supports this. A node that loses its log and voting state "
+            "can lose committed writes"
         )
         return Finding("disk", problem, fix, unsure=True)
-    other = 'cluster.membership = "managed" if a new task waits to be admitted under a new id'
+    other = 'cluster.membership = "managed" if each new task waits to be added with a new member ID'
     if not kind.full_capabilities.removal:
-        problem = "no volume outlives the task, so a node comes back on an empty disk"
-        other = f"raft.{kind.name}.empty_disk = true if its makers allow that"
-    fix = f"keep its data on a volume such as EFS, or set {other}"
+        problem = "there is no persistent volume, so a replaced node rejoins with an empty disk"
+        other = f"raft.{kind.name}.empty_disk = true if the server officially supports this"
+    fix = f"store the data on a persistent volume such as EFS, or set {other}"
     return Finding("disk", f"{problem}, which can lose committed writes", fix)
 
 

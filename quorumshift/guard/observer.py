@@ -317,7 +317,7 @@ class Observer:
         """Read the record of a deployment. Raises ``Transient``."""
         if record := self._deployments.find(deployment):
             return record
-        raise Transient(f"the guard's table has no record of {deployment}")
+        raise Transient(f"deployment {deployment} was not found in the guard's DynamoDB table")
 
     def _read_answers(self, last: Poll, *, is_thorough: bool) -> tuple[HookResult, ...]:
         """Read the deployment's evidence. An older command writes its approval only to the log."""

@@ -72,9 +72,10 @@ class OtherNodes:
         if not missed:
             return []
         return [
-            f"{self._left_out([*missed])}: {_named(set().union(*missed.values()))}. For all nodes, "
-            "deploy with --every-node (every-node in the action, everyNode in a request). If "
-            f"{self._first} has them by then, run `quorumshift rollback` first"
+            f"{self._left_out([*missed])}: {_named(set().union(*missed.values()))}. To update all "
+            "nodes, deploy with --every-node (every-node in the GitHub action, everyNode in a "
+            f"request). If {self._first} already has the new settings, run `quorumshift rollback` "
+            "first"
         ]
 
     def _earlier_differences(self) -> list[str]:
@@ -85,9 +86,9 @@ class OtherNodes:
         if not (rest and places):
             return []
         return [
-            f"{and_list(self._others)} still differ from {self._first} in {_named(places)}, "
-            "because only what this deployment changes is passed on. If that is not meant, update "
-            "them with your own tool"
+            f"{and_list(self._others)} will still differ from {self._first} in {_named(places)}, "
+            "because only this deployment's changes are copied. If that is not intended, update "
+            "them with your deployment tool"
         ]
 
     def _edited(self, name: str) -> dict[str, Any]:
@@ -98,8 +99,8 @@ class OtherNodes:
             edited = merged(old, self._with_node_of(self._new, own), own)
         except OwnSetting as place:
             raise DeploymentRefused(
-                f"{place} is each node's own, so {name} cannot take it from {self._first}. To "
-                "change it everywhere, update each service with your own tool"
+                f"{place} is node-specific and cannot be copied from {self._first} to {name}. To "
+                "change it on every node, update each service with your deployment tool"
             ) from None
         return self._with_node_of(edited, self._new, ("image",))
 
@@ -117,7 +118,7 @@ class OtherNodes:
         return copied
 
     def _left_out(self, names: list[str]) -> str:
-        return f"only {self._first} gets the new settings, and not {and_list(names)}"
+        return f"the new settings apply only to {self._first}, not to {and_list(names)}"
 
 
 def _named(places: set[str]) -> str:

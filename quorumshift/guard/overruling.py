@@ -27,7 +27,9 @@ if TYPE_CHECKING:
 _SHORTEST_ID = 6
 _REMOVAL_SECONDS = 3 * 3600
 _AWS_FAILS = (BotoCoreError, ClientError, Transient)
-_TOO_OLD = "the installed guard is of an earlier release; run `quorumshift install` first"
+_TOO_OLD = (
+    "the installed guard is too old for this command. Run `quorumshift install` to upgrade it"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,10 +87,13 @@ class Overruler:
         try:
             unlock, _ = self.planned((), _REMOVAL_SECONDS, by, "the guard is being removed")
             return (
-                f"{len(self.unlock(unlock))} locks are released; nothing guards a deployment now."
+                f"Released {len(self.unlock(unlock))} locks. Deployments are no longer protected."
             )
         except (*_AWS_FAILS, QuorumshiftError) as error:
-            return f"The locks go only after the functions: {error}"
+            return (
+                f"Could not release the locks yet ({error}). They will be released after the "
+                "Lambda functions are deleted."
+            )
 
     def forget(self) -> None:
         """Remove the tags of an unlock from services without a guard, so that the next one does not
@@ -105,21 +110,25 @@ class Overruler:
         fails the command."""
         if not self.deployments.store.has_table:
             self.tell(
-                "CAUTION: the guard's table does not exist. A guard of an earlier release has "
-                "none, and locks the nodes again; run `quorumshift install` first."
+                "CAUTION: the guard's DynamoDB table does not exist. The guard may be an older "
+                "version, which will lock the nodes again. Run `quorumshift install` first."
             )
             return
         try:
             self.deployments.apply(Unlocked(unlock))
         except _AWS_FAILS as error:
             self.tell(
-                f"Only the services' tags say it, so a tool that removes them ends it: {error}"
+                f"Could not update the DynamoDB table ({error}). The change is recorded only in "
+                "the service tags, and will be undone if a tool removes them."
             )
         try:
             event = json.dumps({"source": "quorumshift"}).encode()
             self.lambdas.invoke(FunctionName=self.reconciler, InvocationType="Event", Payload=event)
         except _AWS_FAILS as error:
-            self.tell(f"The guard takes it up within ten minutes, and not at once: {error}")
+            self.tell(
+                f"Could not invoke the guard ({error}). It will pick up the change within ten "
+                "minutes."
+            )
 
     # Pause, and skip
 
@@ -143,7 +152,7 @@ class Overruler:
         if not self.deployments.store.has_table:
             raise InvalidRequest(_TOO_OLD)
         if (record := self.deployments.apply(event).state.record) is None:
-            raise Transient(f"the record of {event.deployment} cannot be read")
+            raise Transient(f"cannot read the record for deployment {event.deployment}")
         return record
 
 
@@ -186,7 +195,7 @@ def _tasks_named(name: str, services: Services) -> dict[str, tuple[str, ...]]:
                 whole = per_node and len(_running_tasks(service)) == 1
                 return {service.name: () if whole else (_short_id(task, service),)}
     known = node_services or [_short_id(task, services[0]) for task in _running_tasks(services[0])]
-    raise InvalidRequest(f"there is no node {name!r}; write --all, or some of: {', '.join(known)}")
+    raise InvalidRequest(f"unknown node {name!r}. Use --all, or choose from: {', '.join(known)}")
 
 
 def _risk_text(unlock: Unlock, services: Services, *, static: bool) -> str:
@@ -195,19 +204,27 @@ def _risk_text(unlock: Unlock, services: Services, *, static: bool) -> str:
     size = sum(int(service.described["desiredCount"]) for service in services)
     outdated = sum(task not in service.current for service, task in covered)
     if outdated:
-        when = f"A deployment waits, so ECS stops {outdated} of the {size} nodes at once."
+        when = (
+            f"A deployment is pending, so ECS will immediately stop {outdated} of the {size} nodes."
+        )
     else:
         when = (
-            "No deployment waits for them, so nothing stops now. The next one stops them at once."
+            "No deployment is pending for these nodes, so nothing stops now. The next deployment "
+            "will stop them immediately."
         )
     if size - len(covered) >= quorum(size):
-        votes = "The others are a quorum only if they are healthy."
+        votes = "The remaining nodes can keep the quorum only if they are healthy."
     else:
-        votes = "The others are no quorum, so the cluster takes no writes until these are back."
+        votes = (
+            "Too few nodes remain for a quorum, so the cluster will reject writes until the "
+            "stopped nodes rejoin."
+        )
     if static and all(task.version.keeps_data for _, task in covered):
-        data = "Their data are on volumes that outlive their tasks."
+        data = "The data is on persistent volumes."
     elif size - len(covered) >= quorum(size):
-        data = "Their successors start empty, and copy the data from the others."
+        data = "Replacement tasks start empty and copy the data from the remaining nodes."
     else:
-        data = "DATA MAY BE LOST FOR GOOD: their successors start empty, and need a quorum to join."
+        data = (
+            "DATA MAY BE PERMANENTLY LOST: replacement tasks start empty and need a quorum to join."
+        )
     return f"{when} {votes} {data}"

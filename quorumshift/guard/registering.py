@@ -72,7 +72,8 @@ class Registrar:
         self._refuse_unfit([service], _primaries([service]))
         if gone := self._deployments.pinner.why_gone({name: service.version}):
             raise DeploymentRefused(
-                f"{gone}, so no successor could start. Push it again, or deploy another"
+                f"{gone}, so a replacement task could not start. Push the image again, or deploy "
+                "another version"
             )
         old = service.primary.revision
         new = self._executor.revision(RegisterVersion(service.version))

@@ -33,8 +33,8 @@ def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
         return replace(last, decision=PreemptionDecision.FREE)
     if last.waited >= ROOM_SECONDS:
         raise DeploymentActive(
-            f"deployment {other.id} was still being rolled back after {ROOM_SECONDS // 60} "
-            "minutes. Wait for its end (`quorumshift status`), then deploy again"
+            f"deployment {other.id} was still rolling back after {ROOM_SECONDS // 60} minutes. "
+            "Wait for it to finish (see `quorumshift status`), then deploy again"
         )
     last = replace(last, waited=last.waited + data.timing.poll_seconds)
     event = _event_to_preempt(deployments, other)
@@ -44,7 +44,7 @@ def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
     if event:
         deployments.apply(event)
     if isinstance(event, Orphaned):
-        return replace(last, reason=f"{other.id} has no execution")
+        return replace(last, reason=f"no execution is tracking {other.id}")
     return replace(
         last, reason=f"{other.id} is being rolled back", deployment=other.id, stopped=True
     )
@@ -140,7 +140,7 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
         applied = deployments.apply(_update_services(deployments, data, services, planned))
 
     if not (record := applied.state.record) or record.id != own:
-        raise DeploymentActive("a later deployment has taken the place of this one")
+        raise DeploymentActive("a later deployment superseded this one")
     watched = cast(NamedAlarms, executor.ports.alarms).names
     ignored = [name for name in watched if name in record.excused]
     return {

@@ -28,5 +28,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if data.get(FOLLOW):
         services = deployments().fleet.survey()
         if not deployments().known(services).changed(services):
-            data["skipped"] = "ECS deploys nothing that could be followed"
+            data["skipped"] = "there is no ECS deployment to track"
     return data

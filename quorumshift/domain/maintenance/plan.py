@@ -142,7 +142,7 @@ class DuePlan:
     @property
     def text(self) -> str:
         """Which nodes are due, and which rule holds them."""
-        now = f"{self.rule}: {self.why}" if self.rule else "The replacement has begun."
+        now = f"{self.why} (rule: {self.rule})" if self.rule else "Replacement is in progress."
         return f"{due_text(self.nodes)} {now}"
 
     @property
@@ -200,31 +200,41 @@ def _in_wrong_zone(facts: Facts, placements: Iterable[Placement]) -> list[DueVot
 def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate | None:
     seen, urgent = facts.observation, any(one.is_urgent(facts.observation.at) for one in nodes)
     if not given.enabled:
-        why = "deployment.replace_due_nodes is false, so run `quorumshift deploy` in time."
-        return Gate(Rule.DISABLED, f"Nothing is replaced: {why}")
+        why = (
+            "deployment.replace_due_nodes is false. Run `quorumshift deploy` before AWS stops a "
+            "node."
+        )
+        return Gate(Rule.DISABLED, f"Automatic replacement is off because {why}")
     if given.held:
-        return Gate(Rule.HELD, "Nothing is replaced while a deployment is held: end the hold.")
+        return Gate(
+            Rule.HELD,
+            "Nodes cannot be replaced while a deployment is held. Resolve the hold first.",
+        )
     if given.busy or seen.replacement:
-        return Gate(Rule.ONE_AT_A_TIME, "A deployment or a replacement is under way.")
+        return Gate(
+            Rule.ONE_AT_A_TIME, "Waiting for the current deployment or replacement to finish."
+        )
     if given.failed_at and seen.at < (again := given.failed_at + _BACKOFF_SECONDS[urgent]):
-        why = f"The last replacement did not succeed, and is tried again by {_moment(again)}."
-        return Gate(Rule.BACKOFF, f"{why} `quorumshift report` shows its cause.")
+        why = f"The last replacement failed and will be retried by {_moment(again)}."
+        return Gate(Rule.BACKOFF, f"{why} Run `quorumshift report` to see why.")
     if given.failing and not urgent:
-        why = "A task has failed soon after its start, so the old ones stay while there is time."
-        return Gate(Rule.BACKOFF, f"{why} `quorumshift status` says what to look at.")
+        why = "A task failed soon after starting, so replacement is postponed until it is urgent."
+        return Gate(Rule.BACKOFF, f"{why} Run `quorumshift status` for next steps.")
     if nodes[0].due is Due.WRONG_ZONE and (gate := _gate_without_deadline(seen.at, given)):
         return gate
     if not urgent and (given.needs_approval or given.frozen):
         latest = _moment(min(one.deadline or 0 for one in nodes) - URGENT_SECONDS)
         if given.needs_approval:
-            why = "deployment.approve is set, so run `quorumshift deploy` when it suits you."
-            return Gate(Rule.APPROVAL, f"{why} Otherwise the replacement begins at {latest}.")
-        why = f"The replacement begins after the freeze, and at {latest} at the latest."
+            why = "deployment.approve is set, so run `quorumshift deploy` when you are ready."
+            return Gate(
+                Rule.APPROVAL, f"{why} Otherwise, replacement starts automatically at {latest}."
+            )
+        why = f"Replacement starts when the freeze ends, or at {latest} if that is sooner."
         return Gate(Rule.FREEZE, why)
     down = {node.task for node in seen.voters if node not in facts.health.healthy}
     whole = len(seen.voters) >= seen.desired_voters and down <= {nodes[0].task}
     if not (facts.known and whole) or seen.unsupported or seen.incomplete:
-        why = "The cluster can spare no node now: `quorumshift verify` says why."
+        why = "No node can be stopped safely right now. Run `quorumshift verify` to see why."
         return Gate(Rule.QUORUM_NEEDS_IT, why)
     return None
 
@@ -251,11 +261,14 @@ def _spacing(
 
 def _gate_without_deadline(now: float, given: Circumstances) -> Gate | None:
     if given.replaced_at and now < (again := given.replaced_at + _BACKOFF_SECONDS[False]):
-        why = f"A replacement has just run, so the nodes stay until {_moment(again)}."
+        why = f"A replacement ran recently, so the next one waits until {_moment(again)}."
         return Gate(Rule.BACKOFF, why)
     if given.needs_approval:
-        return Gate(Rule.APPROVAL, "deployment.approve is set, so run `quorumshift deploy`.")
-    return Gate(Rule.FREEZE, "The replacement begins after the freeze.") if given.frozen else None
+        return Gate(
+            Rule.APPROVAL,
+            "deployment.approve is set, so run `quorumshift deploy` to replace the nodes.",
+        )
+    return Gate(Rule.FREEZE, "Replacement starts when the freeze ends.") if given.frozen else None
 
 
 def due_text(nodes: Iterable[DueVoter]) -> str:
@@ -268,9 +281,12 @@ def due_text(nodes: Iterable[DueVoter]) -> str:
 
 def _sentence(due: Due, deadline: float | None, addresses: list[str]) -> str:
     if due is Due.WRONG_ZONE:
-        return f"{and_list(addresses)} share a zone, and their locks keep ECS from rebalancing."
-    when = "at any time" if deadline is None else f"from {_moment(deadline)}"
-    why = "retires" if due is Due.RETIRING else "drains the instance of"
+        return (
+            f"{and_list(addresses)} are in the same Availability Zone, and ECS cannot rebalance "
+            "locked tasks."
+        )
+    when = "at any time" if deadline is None else f"as early as {_moment(deadline)}"
+    why = "is retiring" if due is Due.RETIRING else "is draining the instance that hosts"
     return f"AWS {why} {and_list(addresses)}, and may stop {_them(addresses)} {when}."
 
 

@@ -35,7 +35,7 @@ OVERDUE_SECONDS = 540.0
 reconciler's second run comes just after this time."""
 _EMPTIED = "scaled-to-zero"
 """In place of the token, until the service wants tasks again."""
-_NOT_YET = "The Raft cluster is not bootstrapped yet."
+_NOT_YET = "The Raft cluster has not been bootstrapped yet."
 
 
 class BootstrapState(StrEnum):
@@ -118,8 +118,8 @@ def decide(
     if _unreachable(tasks):
         return BootstrapStep(poll=True)
     reason = (
-        "Every member of the Raft cluster is gone, and no task has its data. No new cluster starts "
-        "by itself: the tasks wait for `quorumshift recover`."
+        "All Raft members have stopped, and no task has the cluster's data. A new cluster will "
+        "not start until you run `quorumshift recover`."
     )
     return BootstrapStep(reason, send_to=_addressees(record, tasks), alert="all members are lost")
 
@@ -147,7 +147,7 @@ def plan_bootstrap(
     if record is None or record.state is BootstrapState.WAITING:
         if _with_data(tasks):
             return found
-        why = _obstacle(seen, tasks) or "That happens by itself, within ten minutes."
+        why = _obstacle(seen, tasks) or "Bootstrap starts automatically within ten minutes."
         return RecoveryPlan(RecoveryDecision.WAIT, f"{_NOT_YET} {why}")
     if record.state is BootstrapState.NAMED and _can_form(record, tasks):
         return RecoveryPlan(RecoveryDecision.WAIT, _not_formed(record))
@@ -155,19 +155,19 @@ def plan_bootstrap(
         return found
     if holders := _with_data(tasks):
         text = (
-            f"No voter answers, but there are still a member's data on {and_list(holders)}. Save "
-            f"them first: {PAGE} explains how. To give them up, stop each such task and run "
-            "`quorumshift recover` again; it then offers a new, empty cluster."
+            f"No voter is responding, but there is still Raft data on {and_list(holders)}. Back "
+            f"up that data first (see {PAGE}). To discard it and start an empty cluster, stop "
+            "those tasks and run `quorumshift recover` again."
         )
         return replace(found, reason=text)
     if why := _obstacle(seen, tasks):
-        text = f"No voter answers, and a new cluster cannot be bootstrapped yet. {why}"
+        text = f"No voter is responding, and a new cluster cannot be bootstrapped yet. {why}"
         return replace(found, decision=RecoveryDecision.WAIT, reason=text, starting=True)
     text = (
-        "No task has the cluster's data any more, and quorumshift has no snapshot. The tasks can "
-        "start a new, empty cluster."
+        "No task has the cluster's data, and quorumshift has no snapshot. Recovery can only start "
+        "a new, empty cluster."
     )
-    cost = "All data are lost. The new cluster has none, unless you load a backup of your own."
+    cost = "All data is lost. The new cluster will be empty unless you restore your own backup."
     return RecoveryPlan(
         RecoveryDecision.BOOTSTRAP,
         text,
@@ -181,16 +181,17 @@ def _obstacle(seen: ClusterObservation, tasks: Statuses) -> str:
     """Why no bootstrap nodes can be named now, and what to do; empty: they can."""
     running = [node for node in seen.nodes if node.task]
     if not seen.desired:
-        return "The service wants no tasks. Raise its desired count."
+        return "The service's desired count is 0. Increase it."
     if len(running) != seen.desired or len({node.colour for node in running}) > 1:
         return (
-            f"The service wants {seen.desired} tasks of one revision, and has {len(running)} "
-            "tasks. If that lasts, read the service's events in ECS."
+            f"Bootstrap needs {seen.desired} tasks on the same revision, and the service is "
+            f"running {len(running)}. If this persists, check the ECS service events."
         )
     if unreachable := _unreachable(tasks):
         return (
-            f"No valid answer to POST /member on raft.bootstrap_port from {and_list(unreachable)}. "
-            "If that lasts, read the tasks' logs, and check that the functions may reach that port."
+            f"No valid response from {and_list(unreachable)} to POST /member on "
+            "raft.bootstrap_port. If this persists, check the task logs and make sure that the "
+            "Lambda functions can reach that port."
         )
     return ""
 
@@ -262,8 +263,8 @@ def _after_naming(
         )
     if not _can_form(record, tasks):
         reason = (
-            f"Too many bootstrap nodes have stopped: {and_list(gone)}. Their cluster may have "
-            "taken writes, so no other starts by itself: the tasks wait for `quorumshift recover`."
+            f"Too many bootstrap nodes have stopped: {and_list(gone)}. They may have accepted "
+            "writes, so a new cluster will not start until you run `quorumshift recover`."
         )
         # A named node would start a member that can never have a quorum.
         others = _addressees(record, tasks)
@@ -275,9 +276,9 @@ def _after_naming(
 
 def _not_formed(record: BootstrapRecord) -> str:
     return (
-        f"The bootstrap nodes {and_list([one.address for one in record.nodes])} have not formed "
-        "their cluster yet. If that lasts, read their logs, and check that they may reach each "
-        "other. To start over, stop all of them and run `quorumshift recover`."
+        f"Bootstrap nodes {and_list([one.address for one in record.nodes])} have not formed a "
+        "cluster yet. If this persists, check their logs and make sure that they can reach each "
+        "other. To start over, stop them all and run `quorumshift recover`."
     )
 
 

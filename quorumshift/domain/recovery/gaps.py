@@ -42,12 +42,12 @@ class Gap:
         if self.deadline is None:
             return f"act now: {self.fix}"
         at = datetime.fromtimestamp(self.deadline, UTC)
-        return f"act before {at:%Y-%m-%d %H:%M} UTC, when the first vote lock expires: {self.fix}"
+        return f"act before the first lock expires at {at:%Y-%m-%d %H:%M} UTC: {self.fix}"
 
     @property
     def sentence(self) -> str:
         """The cause and the advice."""
-        return f"{self.cause}; {self.advice}."
+        return f"{self.cause}. {self.advice[0].upper()}{self.advice[1:]}."
 
 
 def find_gaps(seen: ClusterObservation, policy: Policy, unguarded: str = "") -> tuple[Gap, ...]:
@@ -73,10 +73,10 @@ def needs_hooks(deployment: Deployment, seen: ClusterObservation) -> bool:
 def cannot_observe(error: str) -> Gap:
     """Return the gap for a run of the periodic reconciler that has failed as a whole."""
     fix = (
-        "run `quorumshift doctor`, and see https://health.aws.amazon.com. The vote locks outlast "
-        "this by half of raft.lock_minutes"
+        "run `quorumshift doctor` and check https://health.aws.amazon.com. Existing locks remain "
+        "valid for half of raft.lock_minutes"
     )
-    return Gap("cannot-observe", f"The periodic reconciler has failed: {error.rstrip('. ')}", fix)
+    return Gap("cannot-observe", f"The periodic reconciler failed: {error.rstrip('. ')}", fix)
 
 
 def as_deployed(policy: Policy, look: ClusterState) -> Policy:
@@ -89,31 +89,33 @@ def as_deployed(policy: Policy, look: ClusterState) -> Policy:
 
 def _membership(seen: ClusterObservation) -> Gap | None:
     if lost := find_lost_quorum(seen):
-        cause = f"The quorum is lost: {len(lost.answering)} of {lost.voters} voters answer"
-        return Gap(QUORUM_LOST, cause, "stop no task, and run `quorumshift recover`")
+        cause = f"Quorum lost: only {len(lost.answering)} of {lost.voters} voters responded"
+        return Gap(QUORUM_LOST, cause, "leave all tasks running and run `quorumshift recover`")
     if not seen.membership_unknown or not any(node.ready for node in seen.nodes):
         return None
-    why = " ".join(seen.unknown).rstrip(". ") or "no node answers"
-    fix = "let the functions reach the nodes; `quorumshift doctor` checks the way"
-    return Gap(MEMBERSHIP_UNKNOWN, f"It is not known who votes: {why}", fix)
+    why = " ".join(seen.unknown).rstrip(". ") or "no node responded"
+    fix = "run `quorumshift doctor` to check that the Lambda functions can reach the nodes"
+    return Gap(MEMBERSHIP_UNKNOWN, f"Cannot read the member list: {why}", fix)
 
 
 def _without_hooks(deployment: str) -> Gap:
     return Gap(
         f"no-hooks-{deployment}",
-        f"Deployment {deployment} runs without quorumshift's hooks, so no votes move",
-        "keep the voters' protection. If no new task votes, stop the deployment with a rollback; "
-        "if that is too late, move the votes by hand, as `quorumshift plan` shows",
+        f"Deployment {deployment} is running without quorumshift's lifecycle hooks, so the votes "
+        "will not be handed over to the new tasks",
+        "keep the voters locked. If none of the new tasks is a voter, stop the deployment and "
+        "roll it back. If it is too late for that, follow `quorumshift plan` to move the votes "
+        "manually",
     )
 
 
 def _unreadable(seen: ClusterObservation) -> Gap:
     return Gap(
         "unreadable-tag",
-        f"The tag {and_list(seen.unreadable)} cannot be read, so its lock or replacement is not "
-        "managed",
-        "deploy the stacks of the version that wrote it; or remove it, and undo by hand the "
-        "protection or the extra task that it stands for",
+        f"Cannot parse tag {and_list(seen.unreadable)}, so the lock or replacement that it tracks "
+        "is no longer managed",
+        "deploy the stacks with the quorumshift version that wrote the tag. Alternatively, delete "
+        "the tag and manually remove the task protection or extra task that it tracks",
     )
 
 
@@ -124,8 +126,8 @@ def _too_few_tasks(seen: ClusterObservation, policy: Policy) -> Gap | None:
         return None
     return Gap(
         "too-few-tasks",
-        f"The desired count is {seen.desired}, and {len(seen.voters)} nodes vote, so their locks "
-        "cannot be renewed, and ECS will stop voters",
+        f"The desired count is {seen.desired} but the cluster has {len(seen.voters)} voters, so "
+        "their locks cannot be renewed and ECS will stop voters",
         f"set the service's desired count to at least {policy.minimum_voters}",
         first_expiry(seen),
     )
@@ -138,8 +140,8 @@ def _not_renewed(seen: ClusterObservation, policy: Policy) -> Gap | None:
     late = [node.address for node in ours if (node.locked_until or 0) < half]
     if not late or not policy.reconcile:
         return None
-    fix = "read the log of the function Keep, and check that its schedule is enabled"
-    cause = f"Nobody has renewed the lock of {and_list(late)}"
+    fix = "check the Keep Lambda function's logs and make sure that its schedule is enabled"
+    cause = f"The lock on {and_list(late)} was not renewed"
     return Gap("not-renewed", cause, fix, first_expiry(seen))
 
 
@@ -154,8 +156,8 @@ def _no_slots(seen: ClusterObservation, policy: Policy) -> Gap | None:
         return None
     return Gap(
         "no-slots",
-        f"The vote of {and_list(exposed)} cannot be locked: ECS protects at most {seen.desired} "
-        f"tasks, and somebody else protects {and_list(others)}",
+        f"Cannot lock {and_list(exposed)}. ECS protects at most {seen.desired} tasks, and another "
+        f"user or tool has protected {and_list(others)}",
         "remove that protection (aws ecs update-task-protection)",
     )
 

@@ -134,7 +134,7 @@ def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | No
     lost = find_lost_quorum(seen)
     if lost is None:
         answering = sum(node.report is not None for node in seen.voters)
-        text = f"{answering} of {len(seen.voters)} voters answer, and they are a quorum."
+        text = f"The cluster has a quorum: {answering} of {len(seen.voters)} voters responded."
         return RecoveryPlan(RecoveryDecision.NOTHING, text)
     if lost.may_come_back:
         return RecoveryPlan(RecoveryDecision.WAIT, _may_return(lost.unreachable), lost)
@@ -142,14 +142,14 @@ def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | No
         return RecoveryPlan(RecoveryDecision.BY_HAND, _nobody_left(), lost, all_lost=True)
     if elsewhere := [node.address for node in lost.answering if not (node.task or node.stopping)]:
         text = (
-            f"{elsewhere[0]} votes and answers, but is no task of the service, so it cannot be "
-            f"started again from here, nor made to join. {PAGE} explains how to do it by hand."
+            f"{elsewhere[0]} is a running voter outside this ECS service, so quorumshift cannot "
+            f"restart it or make it rejoin. To recover manually, see {PAGE}."
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
     if data is None:
         text = (
-            "The service does not offer to start a voter again as a cluster of its own "
-            f"([raft] recovery_port). {PAGE} explains how to do it by hand."
+            "This service does not support restarting a voter as a single-node cluster "
+            f"(raft.recovery_port). To recover manually, see {PAGE}."
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
     voters = {node.address for node in lost.answering}
@@ -166,9 +166,9 @@ def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | No
         return RecoveryPlan(RecoveryDecision.WAIT, _may_return(unclear), lost, starting=starting)
     best = next((node for node in lost.answering if not node.stopping), lost.answering[0])
     text = (
-        f"The quorum does not come back. {best.address} has the longest log of the voters that "
-        "stay, and can start again as a cluster of its own. The other tasks then join it, one "
-        "after the other."
+        f"The cluster cannot regain its quorum automatically. {best.address} has the longest log "
+        "among the surviving voters and can be restarted as a single-node cluster. The other "
+        "tasks will then join one at a time."
     )
     return RecoveryPlan(
         RecoveryDecision.RESTART,
@@ -197,23 +197,26 @@ def plan_restore(
     if holders:
         has, it = ("has", "it") if len(holders) == 1 else ("have", "them")
         text = (
-            f"{found.reason} {and_list(holders)} still {has} a Raft member's data, which may be "
-            f"newer than any snapshot. Do not stop {it}."
+            f"{found.reason} {and_list(holders)} still {has} Raft data that may be newer than any "
+            f"snapshot. Do not stop {it}."
         )
         return replace(found, reason=text)
     if newest is None or not free:
         return found
     if unreachable:
         does = "does" if len(unreachable) == 1 else "do"
-        text = f"{found.reason} {and_list(unreachable)} {does} not report whether there are data."
+        text = (
+            f"{found.reason} {and_list(unreachable)} {does} not report whether any Raft data is "
+            "left."
+        )
         return replace(found, decision=RecoveryDecision.WAIT, reason=text, starting=True)
     chosen = free[0].address
     text = (
-        f"No task has the cluster's data any more. The last snapshot is of {newest.saved_at}: "
-        f"{newest.location} ({newest.size:,} bytes). {_origin(newest)} {chosen} can start a new "
-        "cluster from it. The other tasks then join it, one after the other."
+        f"No task has the cluster's data. The latest snapshot is {newest.location} "
+        f"({newest.size:,} bytes), saved at {newest.saved_at}. {_origin(newest)} {chosen} can "
+        "start a new cluster from this snapshot. The other tasks will then join one at a time."
     )
-    costs = (f"Everything that was written after {newest.saved_at} is lost for good.",)
+    costs = (f"All writes after {newest.saved_at} will be permanently lost.",)
     return replace(
         found,
         decision=RecoveryDecision.RESTORE,
@@ -235,10 +238,11 @@ def _origin(snapshot: SavedSnapshot) -> str:
     if "/daily/" in snapshot.location:
         return "It is a daily snapshot."
     if re.fullmatch(snapshot_name("[0-9]{6}", ".+"), name):
-        return "An earlier `quorumshift recover` saved it."
+        return "It was saved by an earlier `quorumshift recover`."
     return (
-        f"The execution {name} saved it, before it deployed anything. If that was a rollback, it "
-        f"holds the data as the bad version left them; {PAGE} explains how to take an older one."
+        f"It was saved before execution {name} deployed anything. If that execution was a "
+        "rollback, the snapshot includes the bad version's changes. To use an older snapshot, see "
+        f"{PAGE}."
     )
 
 
@@ -261,9 +265,9 @@ def _is_left_learner(node: Node, seen: ClusterObservation) -> bool:
 def _costs(lost: LostQuorum, best: Node, seen: ClusterObservation) -> tuple[str, ...]:
     gone = and_list([node.address for node in (*lost.gone, *lost.unreachable)])
     costs = [
-        f"Writes that only {gone} had are lost for good. {best.address} has everything up to "
-        f"{log_end(best)}. Usually only writes of the last moment before the loss are missing, but "
-        "nobody can tell how many."
+        f"Writes that reached only {gone} will be permanently lost. {best.address} has everything "
+        f"up to {log_end(best)}. Usually only the last writes before the outage are missing, but "
+        "the exact number is unknown."
     ]
     others = [node for node in lost.answering if node is not best]
     longest = lost.answering[0]
@@ -274,8 +278,8 @@ def _costs(lost: LostQuorum, best: Node, seen: ClusterObservation) -> tuple[str,
         )
     learners = [node for node in seen.nodes if _is_left_learner(node, seen)]
     costs += [
-        f"{node.address} is a learner with a longer log, up to {log_end(node)}. "
-        "What only it has is lost, too."
+        f"Learner {node.address} has a longer log, up to {log_end(node)}. Its extra entries will "
+        "also be lost."
         for node in learners
         if _length(node) > _length(best)
     ]
@@ -283,7 +287,7 @@ def _costs(lost: LostQuorum, best: Node, seen: ClusterObservation) -> tuple[str,
     if others:
         who = and_list([node.address for node in others])
         whose = "its" if len(others) == 1 else "their"
-        costs.append(f"{who} will drop {whose} data, and join again.")
+        costs.append(f"{who} will discard {whose} data and rejoin.")
     return tuple(costs)
 
 
@@ -295,23 +299,23 @@ def _may_return(nodes: tuple[Node, ...] | list[Node]) -> str:
     who = and_list([node.address for node in nodes])
     one = len(nodes) == 1
     return (
-        f"A quorum may still be there, or come back without any loss: {who} "
-        f"{'does' if one else 'do'} not answer, but {'its task runs' if one else 'their tasks run'}"
-        f". Find out why. Only if {'it' if one else 'they'} will never answer again, stop "
-        f"{'that task' if one else 'those tasks'}, and try again."
+        f"The quorum may be intact, or may recover without data loss: {who} "
+        f"{'is' if one else 'are'} still running but not responding. Find out why. Only if "
+        f"{'it' if one else 'they'} cannot be recovered, stop "
+        f"{'that task' if one else 'those tasks'} and try again."
     )
 
 
 def _nobody_left() -> str:
     return (
-        "No voter is left, and its data are gone with the tasks. Only a snapshot can bring them "
-        f"back: {PAGE} explains how."
+        "All voters have stopped, and their data was lost with their tasks. Restore from a "
+        f"snapshot (see {PAGE})."
     )
 
 
 def _membership_unknown(seen: ClusterObservation) -> str:
-    why = " ".join(seen.unknown) or "No node answers."
+    why = " ".join(seen.unknown) or "No node responded."
     return (
-        f"Nobody knows who votes. {why} If tasks are just starting, wait for them. If every task "
-        f"that voted has stopped, only a snapshot can bring the data back: {PAGE} explains how."
+        f"Cannot read the member list. {why} If tasks are still starting, wait for them. If all "
+        f"voters have stopped, restore from a snapshot (see {PAGE})."
     )

@@ -63,15 +63,15 @@ class PeriodicAction(StrEnum):
 
 _PURPOSES = {
     PeriodicAction.LOCK_QUORUM: "lock a quorum",
-    PeriodicAction.RENEW: "renew the vote locks",
+    PeriodicAction.RENEW: "renew the locks",
     PeriodicAction.STOP: "stop a deployment whose execution has ended",
     PeriodicAction.STOP_UNGUARDED: "stop a deployment without hooks",
-    PeriodicAction.ANSWER: "answer for a handover that has died",
+    PeriodicAction.ANSWER: "report a failed handover to its lifecycle hook",
     PeriodicAction.REVERSE_HANDOVER: "start a reverse handover",
-    PeriodicAction.RECONCILE: "move the votes to the tasks",
-    PeriodicAction.RELEASE: "release locks that nothing needs",
+    PeriodicAction.RECONCILE: "move the votes to the running tasks",
+    PeriodicAction.RELEASE: "release unused locks",
     PeriodicAction.FINISH_REPLACEMENT: "finish a replacement",
-    PeriodicAction.CLEAN_UP: "resume automatic scaling",
+    PeriodicAction.CLEAN_UP: "resume auto scaling",
 }
 """Each action in the words of a message."""
 
@@ -178,10 +178,10 @@ def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[Gap, ...]:
     if not (given_up and votes and (facts.undoing or facts.foreign)):
         return found
     cause = (
-        f"The rollback of {facts.deployment} cannot end: {ATTEMPTS} reverse handovers have not "
-        f"removed {and_list(votes)} from the cluster"
+        f"The rollback of {facts.deployment} is stuck: {ATTEMPTS} reverse handovers failed to "
+        f"remove {and_list(votes)} from the cluster"
     )
-    fix = "stop no task that votes; `quorumshift plan` shows what is in the way"
+    fix = "leave all voters running and run `quorumshift plan` to see what is blocking the rollback"
     return (*found, Gap(f"stranded-{facts.deployment}", cause, fix))
 
 
@@ -192,8 +192,8 @@ def failure_code(action: PeriodicAction) -> str:
 
 def action_failed(action: PeriodicAction, error: str, seen: ClusterObservation) -> Gap:
     """Return the gap for an action that has failed."""
-    cause = f"The periodic reconciler cannot {_PURPOSES[action]}: {error.rstrip('. ')}"
-    fix = "remove that cause; `quorumshift doctor` and `quorumshift plan` show more"
+    cause = f"The periodic reconciler failed to {_PURPOSES[action]}: {error.rstrip('. ')}"
+    fix = "fix this error. For details, run `quorumshift doctor` and `quorumshift plan`"
     return Gap(failure_code(action), cause, fix, first_expiry(seen))
 
 

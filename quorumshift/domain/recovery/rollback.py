@@ -99,36 +99,40 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
     if seen.deployment.progress is Progress.SUCCEEDED:
         return RollbackAssessment(
             RollbackDecision.SUCCEEDED,
-            f"{seen.deployment.id} had succeeded before it could be stopped",
+            f"{seen.deployment.id} succeeded before it could be stopped",
         )
     if seen.deployment.replaced_by:
         return RollbackAssessment(
-            RollbackDecision.DONE, f"deployment {seen.deployment.replaced_by} took its place"
+            RollbackDecision.DONE, f"deployment {seen.deployment.replaced_by} superseded this one"
         )
     if seen.deployment.unstoppable:
-        return _wait(seen, "the engine can no longer stop the deployment, because blue is stopping")
+        return _wait(
+            seen, "the deployment can no longer be stopped because the blue tasks are terminating"
+        )
     votes = members_to_remove(seen.cluster)
     if seen.reverse_handovers.running:
         return _wait(seen, "the votes are being handed back to blue")
     if seen.superseded:
         return _after_the_stop(seen)
     if seen.cluster.membership_unknown:
-        return _wait(seen, "no quorum confirms who votes")
+        return _wait(seen, "the member list is not confirmed by a quorum")
     if votes and seen.reverse_handovers.ended < ATTEMPTS:
         return RollbackAssessment(
             RollbackDecision.REVERSE_HANDOVER,
-            f"Raft members that do not belong to blue: {', '.join(votes)}",
+            f"some Raft members are not blue tasks: {', '.join(votes)}",
         )
     if votes:
         return RollbackAssessment(
             RollbackDecision.FAILED,
-            f"after {ATTEMPTS} attempts to hand the votes back to blue, the Raft configuration "
-            f"still has {', '.join(votes)}: {seen.reverse_handovers.why}",
+            f"after {ATTEMPTS} attempts to hand the votes back to blue, the member list still "
+            f"includes {', '.join(votes)}: {seen.reverse_handovers.why}",
         )
     if seen.deployment.progress is Progress.RUNNING:
         return _wait(seen, "the deployment is being stopped")
     if len(seen.cluster.voters) < seen.minimum_voters and not seen.reverse_handovers.ended:
-        return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "too few of blue's tasks vote")
+        return RollbackAssessment(
+            RollbackDecision.REVERSE_HANDOVER, "too few blue tasks are voters"
+        )
     return _after_the_stop(seen)
 
 
@@ -156,29 +160,31 @@ def _after_the_stop(seen: RollbackObservation) -> RollbackAssessment:
     if seen.undo is None:
         if not green and seen.waited >= APPEARS:
             return RollbackAssessment(
-                RollbackDecision.DONE, "no green task is left, and nothing had to be rolled back"
+                RollbackDecision.DONE, "no green tasks remain, so there was nothing to roll back"
             )
         if seen.waited < GRACE:
-            return _wait(seen, "the engine has not started the rollback yet")
+            return _wait(seen, "the rollback has not started yet")
         return RollbackAssessment(
             RollbackDecision.FAILED,
-            f"the engine started no rollback, and {len(green)} green tasks still run",
+            f"the rollback never started, and {len(green)} green tasks are still running",
         )
     if seen.undo.progress is Progress.RUNNING:
-        return _wait(seen, f"rollback {seen.undo.id} is under way")
+        return _wait(seen, f"rollback {seen.undo.id} is in progress")
     if seen.undo.progress is Progress.SUCCEEDED:
-        return RollbackAssessment(RollbackDecision.DONE, f"rollback {seen.undo.id} has ended well")
+        return RollbackAssessment(RollbackDecision.DONE, f"rollback {seen.undo.id} succeeded")
     return RollbackAssessment(
         RollbackDecision.FAILED,
-        f"rollback {seen.undo.id} ended {seen.undo.progress.value}: "
-        f"{seen.undo.message or 'the engine gave no reason'}",
+        f"rollback {seen.undo.id} ended with status {seen.undo.progress.value}: "
+        f"{seen.undo.message or 'no reason given'}",
     )
 
 
 def _wait(seen: RollbackObservation, reason: str) -> RollbackAssessment:
     if seen.waited >= seen.deadline:
         minutes = seen.deadline // 60
-        return RollbackAssessment(RollbackDecision.FAILED, f"after {minutes} minutes {reason}")
+        return RollbackAssessment(
+            RollbackDecision.FAILED, f"timed out after {minutes} minutes: {reason}"
+        )
     return RollbackAssessment(RollbackDecision.WAIT, reason)
 
 

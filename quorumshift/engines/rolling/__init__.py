@@ -35,7 +35,7 @@ class Rolling(Engine):
     refusals = MappingProxyType(
         {
             "--now": (
-                "a rolling deployment replaces one node at a time, and nothing makes it faster"
+                "a rolling deployment always replaces one node at a time and cannot be sped up"
             ),
             "--wait-until": "a rolling deployment has no such stage",
         }
@@ -56,7 +56,7 @@ class Rolling(Engine):
 
     def check_strategy(self, config: str) -> None:
         if config != "rolling":
-            raise ValueError("must be left out: a rolling deployment shifts no traffic")
+            raise ValueError("must be omitted because rolling deployments don't shift traffic")
 
     def discovery(self, context: Context) -> Fleet:
         from quorumshift.adapters.aws.ecs.instances import EcsInstances

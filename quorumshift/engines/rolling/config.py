@@ -28,23 +28,23 @@ _DEFAULTS = {
 }
 _WITH_ENGINE = 'with deployment.engine = "rolling"'
 _UNUSED = {
-    "a rolling deployment shifts no traffic": "deployment.config",
-    "an old task stops as soon as its lock is released": (
+    "rolling deployments don't shift traffic": "deployment.config",
+    "an old task stops as soon as it is unlocked": (
         "deployment.termination_wait_minutes raft.drain_connections raft.drain_minutes"
     ),
     'to pause after the first node, use deployment.approve = ["before-handover"]': (
         "raft.bake_before_majority"
     ),
-    "no load balancer is created, read or changed": (
+    "the guard doesn't use a load balancer": (
         "load_balancer.* adopt.load_balancer adopt.load_balancer_dns_name "
         "adopt.load_balancer_security_group adopt.production_listener adopt.test_listener "
         "adopt.blue_target_group adopt.green_target_group adopt.public_subnets "
         "adopt.outgoing_addresses"
     ),
-    "there is no test traffic, and [[checks]] try each new node": (
+    "there is no test traffic; [[checks]] test each new node": (
         "trial.* service.trial_path service.websocket_path"
     ),
-    "it is for the alarms of target groups, and only alarms.own are watched": (
+    "only alarms.own is monitored, not target group alarms": (
         "alarms.response_time_seconds alarms.failed_percent alarms.unhealthy_hosts "
         "alarms.period_seconds alarms.evaluation_periods"
     ),
@@ -52,17 +52,17 @@ _UNUSED = {
 }
 """Why some keys have no effect → these keys."""
 _UNUSED_WITH_TOPIC = {
-    "the guard creates no topic, and adds no subscriber to yours": (
+    "the guard doesn't manage your topic or its subscribers": (
         "names.topic notifications.email notifications.slack_secret"
     ),
 }
 _UNUSED_IF_STATIC = {
-    "the members are never changed": "raft.voters raft.max_learners",
-    "the launcher and the bootstrap give each task a new id": "raft.launcher raft.bootstrap_port",
+    "the member list never changes": "raft.voters raft.max_learners",
+    "the launcher and bootstrap assign new member IDs": "raft.launcher raft.bootstrap_port",
 }
 _UNUSED_IF_OBSERVING = {
-    "such a guard deploys nothing": "schedule.enabled github.register",
-    "such a guard starts no cluster, and admits no member": "raft.launcher raft.bootstrap_port",
+    "an observe-only guard doesn't deploy": "schedule.enabled github.register",
+    "an observe-only guard never adds members": "raft.launcher raft.bootstrap_port",
 }
 
 
@@ -75,8 +75,8 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     adopt.check_without_balancer(configuration, origin)
     if configuration.deployment.observe_only:
         if not configuration.adopt.service:
-            why = "a service that the stacks create depends on its guard"
-            origin.refuse("deployment.observe_only", f"needs adopt.service: {why}")
+            why = "a service created by quorumshift needs an active guard"
+            origin.refuse("deployment.observe_only", f"requires adopt.service because {why}")
         _refuse_unused(configuration, origin, _UNUSED_IF_OBSERVING, "with deployment.observe_only")
 
 
@@ -92,16 +92,16 @@ def _refuse_unused(
                 dotted = f"{table}.{name}"
                 default = _DEFAULTS.get(dotted, declared.default)
                 if wanted in ("*", name) and getattr(values, name) != default:
-                    origin.refuse(dotted, f"has no effect {when}: {why}; remove the key")
+                    origin.refuse(dotted, f"has no effect {when} ({why}). Remove this key")
 
 
 def _check_snapshots(configuration: Configuration, origin: Origin) -> None:
     raft = configuration.raft
     if not raft.snapshot_daily or raft.snapshot_days:
         return
-    why = "needs raft.snapshot_days; add snapshot_days = 30, or remove this key"
+    why = "requires raft.snapshot_days. Add snapshot_days = 30, or remove this key"
     if "raft.snapshot_days" not in choices.kind_rules(raft.dialect).own_keys.exclusive:
-        why = "cannot be used: quorumshift takes no snapshot of this server; use its own backup"
+        why = "is not supported for this server. Use the server's own backup tool"
     origin.refuse("raft.snapshot_daily", why)
 
 
@@ -114,18 +114,18 @@ def _check_deployment(configuration: Configuration, origin: Origin) -> None:
     if deployment.node_minutes > deployment.deadline_minutes:
         origin.refuse(
             "deployment.node_minutes",
-            f"must be at most deployment.deadline_minutes ({deployment.deadline_minutes}), which "
-            "is for all nodes together",
+            f"must be at most deployment.deadline_minutes ({deployment.deadline_minutes}), the "
+            "timeout for the whole deployment",
         )
     if not configuration.raft.reconcile:
-        why = "only the locks between deployments make ECS wait for us"
+        why = "ECS only waits for the guard if the voters stay locked between deployments"
         origin.refuse("raft.reconcile", f"must be true {_WITH_ENGINE}: {why}")
     for number, check in enumerate(configuration.checks, 1):
         if check.is_pre_deploy:
-            why = "other tools start tasks without it; run the step in your pipeline instead"
+            why = "other deployment tools would skip this step. Run it in your CI pipeline instead"
             origin.refuse(f"checks[{number}].when", f"cannot be used {_WITH_ENGINE}: {why}")
         if check.holds:
-            why = "it compares two target groups; use an alarm in alarms.own"
+            why = "this check compares two target groups. Use an alarm in alarms.own instead"
             origin.refuse(f"checks[{number}].holds", f"cannot be used {_WITH_ENGINE}: {why}")
 
 
@@ -135,61 +135,69 @@ def _check_topic(configuration: Configuration, origin: Origin) -> None:
     if topic == Names(configuration.service.name).topic:
         origin.refuse(
             "notifications.topic",
-            "names the guard's own topic, which an update would then delete; remove the key",
+            "is the topic that the guard created, so the next stack update would delete it. "
+            "Remove this key",
         )
 
 
 def _check_cluster(configuration: Configuration, origin: Origin) -> None:
     services, named = configuration.cluster.services, configuration.given_names.service
     if services and not configuration.adopt.service:
-        origin.refuse("cluster.services", "needs adopt.service: the stacks create one service")
+        origin.refuse(
+            "cluster.services",
+            "requires adopt.service because quorumshift can only create a single service",
+        )
     count = configuration.service.desired_count
     if services and len(services) != count and not configuration.pooled:
         origin.refuse(
             "cluster.services",
-            f"must name one service for each node: it has {len(services)}, and "
+            f"must list one service per node, but lists {len(services)} while "
             f"service.desired_count is {count}",
         )
     if (size := sum(len(configuration.names.cluster + one) for one in services)) > _LONGEST_NAMES:
         origin.refuse(
             "cluster.services",
-            f"is too long for one rule of EventBridge: each with names.cluster, the names have "
-            f"{size:,} characters, and may have {_LONGEST_NAMES:,}; use shorter ones",
+            "is too long for an EventBridge rule. The names, each prefixed with names.cluster, "
+            f"total {size:,} characters (limit: {_LONGEST_NAMES:,}). Use shorter names",
         )
     if configuration.adopt.other_roles and not services:
-        origin.refuse("adopt.other_roles", "needs cluster.services; remove the key")
+        origin.refuse("adopt.other_roles", "requires cluster.services. Remove this key")
     if configuration.adopt.other_security_groups and not services:
-        origin.refuse("adopt.other_security_groups", "needs cluster.services; remove the key")
+        origin.refuse("adopt.other_security_groups", "requires cluster.services. Remove this key")
     if configuration.cluster.other_containers and not services:
-        origin.refuse("cluster.other_containers", "needs cluster.services; remove the key")
+        origin.refuse("cluster.other_containers", "requires cluster.services. Remove this key")
     if services and named and named not in services:
-        origin.refuse("names.service", "must be one of cluster.services; or remove the key")
+        origin.refuse("names.service", "must be one of cluster.services, or be omitted")
     if configuration.membership == STATIC:
         if not (configuration.counts_votes or configuration.adopt.service):
-            origin.refuse("raft.dialect", "needs adopt.service: the stacks create no such server")
+            origin.refuse(
+                "raft.dialect",
+                "requires adopt.service because quorumshift cannot create a service for this "
+                "server",
+            )
         if configuration.counts_votes and not services:
-            why = "the tasks of one service have no identity to come back under"
-            origin.refuse("cluster.membership", f'"static" needs cluster.services: {why}')
+            why = "tasks in a shared service have no stable member ID"
+            origin.refuse("cluster.membership", f'"static" requires cluster.services because {why}')
         _refuse_unused(configuration, origin, _UNUSED_IF_STATIC, "with static membership")
 
 
 KEYS = OwnKeys(
     exclusive={
-        "cluster.services": "only it deploys one service for each node",
-        "cluster.other_containers": "only it deploys one service for each node",
-        "adopt.other_roles": "only it deploys one service for each node",
-        "adopt.other_security_groups": "only it deploys one service for each node",
-        "notifications.topic": "only its messages say which guard sends them",
-        "raft.snapshot_daily": "only a guard saves daily snapshots",
-        "names.by_guard": "only it has a guard",
-        "environment.cloudformation_role": "only it is installed by `quorumshift install`",
-        "environment.upload_key": "only it is installed by `quorumshift install`",
-        "cluster.membership": "blue/green always changes the members",
-        "cluster.may_scale_to_zero": "only it releases the locks of a cluster without tasks",
-        "deployment.node_minutes": "only it replaces one node at a time",
-        "deployment.node_bake_seconds": "only it replaces one node at a time",
-        "deployment.observe_only": "only it has a guard",
-        "deployment.roll_back_others": "only it follows other people's deployments",
+        "cluster.services": "only the guard supports one service per node",
+        "cluster.other_containers": "only the guard supports one service per node",
+        "adopt.other_roles": "only the guard supports one service per node",
+        "adopt.other_security_groups": "only the guard supports one service per node",
+        "notifications.topic": "only the guard's notifications identify their sender",
+        "raft.snapshot_daily": "only the guard saves daily snapshots",
+        "names.by_guard": "this setting only applies to the guard",
+        "environment.cloudformation_role": "only the guard is installed with `quorumshift install`",
+        "environment.upload_key": "only the guard is installed with `quorumshift install`",
+        "cluster.membership": "blue/green always replaces the cluster's members",
+        "cluster.may_scale_to_zero": "only the guard unlocks a cluster that is scaled to zero",
+        "deployment.node_minutes": "only the guard replaces one node at a time",
+        "deployment.node_bake_seconds": "only the guard replaces one node at a time",
+        "deployment.observe_only": "this setting only applies to the guard",
+        "deployment.roll_back_others": "only the guard tracks deployments started by other tools",
     },
     defaults=_DEFAULTS,
     check=_check,

@@ -117,8 +117,10 @@ _CHANGES: Mapping[str, Mapping[str, Any]] = {
     "PollRollback": _POLL | {"description": STATES["RollingBack"].comment},
     "MakeRoom": {"reaches_nodes": False},
     "NotifyFailed": {"reaches_nodes": False},
-    RECONCILE: {"description": "Locks the voters, and follows a deployment that anybody starts"},
-    KEEP: {"description": "Periodically renews the locks, and follows deployments without events"},
+    RECONCILE: {"description": "Locks the voters and tracks deployments started by any tool"},
+    KEEP: {
+        "description": "Periodically renews locks and detects deployments whose events were missed"
+    },
 }
 _OWN_HANDLERS = (
     *("ValidateRequest", "MakeRoom", "RegisterTaskDefinition", "VerifyRaft", SAVE_SNAPSHOT),
@@ -130,7 +132,7 @@ _RELEASE_LOCKS = FunctionSpec(
     # It has its own role, and stays outside the VPC: it runs when all else has been deleted.
     RELEASE_LOCKS,
     (*LOCK_TASKS, "ecs:ListTasks", READ_STACK, ASK_RECONCILE),
-    "Checks an installation, and releases every vote lock when this stack is deleted",
+    "Verifies the installation, and releases all locks when this stack is deleted",
     timeout_seconds=290,
 )
 

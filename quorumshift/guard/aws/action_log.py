@@ -150,7 +150,7 @@ def describe(action: Action, result: Result) -> tuple[str, bool, str]:
         case Deploy():
             return name, True, value.revision.rpartition("/")[2]
         case Abandon():
-            return name, value, "" if value else "ECS has not gone back to the old tasks"
+            return name, value, "" if value else "ECS did not roll back to the old tasks"
         case CheckNode():
             return name, value.passed, ""
         case SaveSnapshot():

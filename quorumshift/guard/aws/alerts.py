@@ -62,11 +62,13 @@ def gap_of_error(error: Exception, settings: Settings) -> Gap:
     fix = (
         f"run `aws dynamodb create-table --table-name {guard_table(settings.store)} "
         "--attribute-definitions AttributeName=id,AttributeType=S --key-schema "
-        f"AttributeName=id,KeyType=HASH --billing-mode PAY_PER_REQUEST --region {region}`; "
-        "the guard fills it from its log"
+        f"AttributeName=id,KeyType=HASH --billing-mode PAY_PER_REQUEST --region {region}`. The "
+        "guard will restore the contents from its evidence log"
     )
-    effect = "it reports nothing" if settings.observe_only else "each new deployment waits"
-    return replace(gap, cause=f"The guard's table is gone, so {effect}", fix=fix)
+    effect = (
+        "the guard cannot send reports" if settings.observe_only else "new deployments are blocked"
+    )
+    return replace(gap, cause=f"The guard's DynamoDB table is missing, so {effect}", fix=fix)
 
 
 def _has_only_warned(kind: Kind, store: Store) -> bool:

@@ -43,8 +43,8 @@ throttling")."""
 TOO_MANY = "active deployments exist"
 """ECS refuses a sixth unfinished deployment with these words (aws/containers-roadmap 2836)."""
 _END_ONE = (
-    " A deployment is unfinished while it has a task, also a locked one. Finish the last one with "
-    "`quorumshift resume`, or end it with `quorumshift stop`"
+    " A deployment stays active as long as it has a task, even a locked one. Finish the latest "
+    "deployment with `quorumshift resume`, or roll it back with `quorumshift stop`"
 )
 _STARTING = ("PROVISIONING", "PENDING")
 Listings = Mapping[str, TaskListing]
@@ -123,8 +123,8 @@ class Fleet:
         services, missing = self.present()
         if missing:
             raise MissingResource(
-                f"there is no active service {missing[0]} in the cluster {self._cluster}; correct "
-                "cluster.services or names.service, and deploy the stack"
+                f"no active service {missing[0]} found in ECS cluster {self._cluster}. Fix "
+                "cluster.services or names.service and redeploy the stack"
             )
         return services
 
@@ -144,7 +144,8 @@ class Fleet:
             if action not in self._denied:
                 self._denied.add(action)
                 warning = (
-                    f"quorumshift goes by the revisions alone, because the caller lacks {action}"
+                    f"quorumshift: missing permission {action}; comparing task definition "
+                    "revisions only"
                 )
                 print(one_line(warning), file=sys.stderr)
             return services
@@ -324,12 +325,12 @@ class Fleet:
             )
         except ClientError as error:
             raise DeploymentRefused(
-                f"ECS refused to deploy {revision.rpartition('/')[2]} to the service {service}: "
-                f"{message(error)}{_END_ONE if TOO_MANY in message(error) else ''}"
+                f"ECS rejected the deployment of {revision.rpartition('/')[2]} to service "
+                f"{service}: {message(error)}{_END_ONE if TOO_MANY in message(error) else ''}"
             ) from error
         primary = ServiceState(answer["service"]).primary
         if primary.revision != revision:
-            raise Transient(f"ECS does not show the new deployment of {service} yet; try again")
+            raise Transient(f"the new deployment of {service} is not visible in ECS yet; try again")
         return primary
 
     def tag(self, service: ServiceState, tags: Mapping[str, str]) -> None:
@@ -341,7 +342,7 @@ class Fleet:
             if missing_action(error):
                 raise
             raise ChangeRefused(
-                f"ECS refused the tag {next(iter(tags))} on {service.name}: {message(error)}"
+                f"ECS rejected tag {next(iter(tags))} on {service.name}: {message(error)}"
             ) from error
 
     def untag(self, service: ServiceState, keys: Sequence[str]) -> None:
@@ -360,7 +361,7 @@ class Fleet:
                     serviceDeploymentArn=deployment["serviceDeploymentArn"], stopType="ROLLBACK"
                 )
         except ClientError as error:  # it has ended, or ECS cannot do that for this service
-            print(one_line(f"ECS does not roll {service} back: {message(error)}"), file=sys.stderr)
+            print(one_line(f"ECS could not roll back {service}: {message(error)}"), file=sys.stderr)
             return False
         return bool(deployments)
 

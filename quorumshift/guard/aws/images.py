@@ -175,7 +175,7 @@ class Pinner:
         gone = (
             name for name, version in wanted.items() if self._look_up_digest(version, name) == ""
         )
-        return next((f"the registry no longer has the image {name}" for name in gone), "")
+        return next((f"image {name} is no longer in the registry" for name in gone), "")
 
     def has_moved(self, versions: Versions) -> bool:
         """Whether one of their tags names another image now, as far as ECR can be asked."""

@@ -115,7 +115,10 @@ class Store:
             write()
         except Exception as error:  # noqa: BLE001 # no fault of the log holds a step up
             self._audits_from = self.clock.now() + _NO_LOG_SECONDS
-            print(one_line(f"quorumshift: the evidence log lacks a line: {error}"), file=sys.stderr)
+            print(
+                one_line(f"quorumshift: failed to write to the evidence log: {error}"),
+                file=sys.stderr,
+            )
 
     # The state
 
@@ -224,8 +227,9 @@ def _parse_state(text: str) -> tuple[State, bool]:
         return from_json(State, stored), "setups" in stored
     except ValueError as error:
         raise Transient(
-            f"the item {STATE} of the guard's table cannot be read ({str(error)[:200]}). Install "
-            "the release that wrote it, or delete the item: it is then rebuilt from the log"
+            f"cannot parse item {STATE} in the guard's DynamoDB table ({str(error)[:200]}). "
+            "Install the quorumshift version that wrote it, or delete the item so that the guard "
+            "rebuilds it from the evidence log"
         ) from None
 
 
@@ -263,7 +267,10 @@ class StoredJournal(Generic[T]):
             ]
             if self.store.table.put(self.name, json.dumps(written), over=item.serial):
                 return True
-        raise Transient(f"others keep writing the item {self.name} of the guard's table; try again")
+        raise Transient(
+            f"too many concurrent writes to item {self.name} in the guard's DynamoDB table; try "
+            "again"
+        )
 
     def wait_until_readable(self) -> None:
         """Nothing: a read shows every write before it."""

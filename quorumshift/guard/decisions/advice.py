@@ -23,7 +23,6 @@ from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.absences import crashing, lacking_tasks
 from quorumshift.guard.decisions.outage import (
     Outage,
-    do,
     is_echo,
     known_broken,
     outage,
@@ -35,11 +34,11 @@ from quorumshift.guard.model.record import Record, Status
 from quorumshift.guard.model.services import ServiceTasks, as_nodes, select
 from quorumshift.guard.model.state import Watch
 
-_BLIND = "check with `quorumshift doctor` that the functions reach the nodes"
-READ_LOGS = "stop no task, and read the nodes' logs"
+_BLIND = "run `quorumshift doctor` to check that the Lambda functions can reach the nodes"
+READ_LOGS = "leave all tasks running and check the node logs"
 WITHOUT_SNAPSHOT = (
-    "mend why the snapshot fails, and the deployment goes on by itself; `resume --skip snapshot` "
-    "goes on without one"
+    "fix the snapshot error, and the deployment will continue automatically. To continue without "
+    "a snapshot, use `resume --skip snapshot`"
 )
 _STARTS_SECONDS = 240.0
 """If a new task has not answered by then, the operator should look whether it ever will."""
@@ -56,14 +55,14 @@ def next_step(observation: Observation, limits: Limits) -> str:
     record = _open_or_held_record(observation)
     watch = observation.state.watch if observation.state.has_failed_late and not record else None
     if watch and not watch.no_way_back:
-        back = "run `quorumshift rollback`, unless you know of another cause than the version"
+        back = "run `quorumshift rollback`, unless you know that the new version is not the cause"
         return _after_failure("deploy a fixed version" if watch.irreversible else back, watch)
     first = f"{LOOK_OUTSIDE}. Then " if watch else ""
     if names := _broken_and_not_reached(observation, limits):
         return (
-            f"the deployment is waiting for {and_list(names)}, which your tool hasn't updated yet. "
-            f"Read the log, then deploy a fix or this version to {names[0]} first. If a restart on "
-            f"the old version is enough, use `replace {names[0]}`"
+            f"the deployment is waiting for {and_list(names)}, which your deployment tool hasn't "
+            f"updated yet. Check the logs, then deploy a fix or this version to {names[0]} first. "
+            f"If a restart on the old version is enough, use `replace {names[0]}`"
         )
     is_unsure = watch and is_echo(observation.facts.observation)  # a second node may keep crashing
     if not is_unsure and (nodes := hung(observation, limits)):
@@ -79,7 +78,7 @@ def next_step(observation: Observation, limits: Limits) -> str:
     ):
         return WITHOUT_SNAPSHOT
     return (
-        _after_failure(f"{first}deploy a fix in your usual way", watch)
+        _after_failure(f"{first}deploy a fix with your usual tool", watch)
         if watch
         else _advice_if_never_spare(observation, limits) or _advice_if_absent(observation)
     )
@@ -107,24 +106,33 @@ def _advice_while_unlocked(observation: Observation, limits: Limits) -> str:
         if is_ours(node, observation.at) and not node.report
     }
     if current_outage and locked:
-        return f"read the logs of {and_list(sorted(locked))}, which you have not unlocked; {advice}"
+        return (
+            f"check the logs for {and_list(sorted(locked))} (still locked and not responding); "
+            f"{advice}"
+        )
     return advice
 
 
 def _advice_if_absent(observation: Observation) -> str:
     """Return the advice for nodes that ECS does not keep running."""
     if names := crashing(observation):
-        return f"stop no task, and read the logs of {and_list(names)}, whose tasks keep failing"
+        return (
+            "leave all tasks running and check the logs to see why tasks keep failing in "
+            f"{and_list(names)}"
+        )
     if names := lacking_tasks(observation):
-        lack = "lacks" if len(names) == 1 else "lack"
-        return f"stop no task, and read in ECS's events why {and_list(names)} {lack} a task"
+        lack = "is missing" if len(names) == 1 else "are missing"
+        return (
+            "leave all tasks running and check the ECS service events to see why "
+            f"{and_list(names)} {lack} a task"
+        )
     return ""
 
 
 def _after_failure(advice: str, watch: Watch) -> str:
     """Add the late failure to the advice that follows from it. The nodes may show it no longer."""
     failure = watch.failure.replace("`", "'").rstrip(". ")  # ECS's words must name no command
-    return f"{advice}. This was seen just after deployment {watch.deployment}: {failure}"
+    return f"{advice}. Shortly after deployment {watch.deployment}, {failure}"
 
 
 def what_to_do(observation: Observation, limits: Limits) -> str:
@@ -148,7 +156,10 @@ def _advice_if_never_spare(observation: Observation, limits: Limits) -> str:
         service.current for service in judged
     ):
         return ""
-    return "mend what the server names; if a new node is the cause, run `quorumshift stop`"
+    return (
+        "fix the problem that the server reports, or run `quorumshift stop` if a new node is "
+        "causing it"
+    )
 
 
 def before_all(observation: Observation, limits: Limits) -> str:
@@ -161,8 +172,8 @@ def before_all(observation: Observation, limits: Limits) -> str:
         return _BLIND
     if name := _next_guess(observation):
         return (
-            "no node is ready since the unlock; read the log of the new task, and if it only waits "
-            f"for the others, run `quorumshift unlock {name}`"
+            "no node has become ready since the unlock, so check the new task's logs and run "
+            f"`quorumshift unlock {name}` if that task is only waiting for its peers"
         )
     if not (current_outage and current_outage.waiting):
         if on_hold(observation):
@@ -175,21 +186,26 @@ def before_all(observation: Observation, limits: Limits) -> str:
         and known_broken(cluster, observation.services)
         and not current_outage.gone
     ):
-        task = f"the new task of {and_list(coming)}"
-        unlock = f"`unlock {current_outage.waiting[0]}` releases the next node without waiting"
+        task = f"the new task in {and_list(coming)}"
+        unlock = (
+            f"To unlock the next node without waiting, use `unlock {current_outage.waiting[0]}`"
+        )
         if is_start_overdue(observation):
-            fix = "If it is broken, deploy a fix in your usual way"
-            return f"read the log of {task}. {fix}. {unlock}"
-        return f"wait for {task}; read its log if that takes long. {unlock}"
+            fix = "If the task is broken, deploy a fix with your usual tool"
+            return f"check the logs for {task}. {fix}. {unlock}"
+        return f"wait for {task}, and check its logs if it is slow to start. {unlock}"
     if not (broken := _nodes_to_unlock(current_outage, observation)):
         names = and_list(current_outage.mute)
-        logs = f"read the logs of {names}, and unlock only the one that is the cause"
-        return f"stop no task, because the data end with the tasks; {logs}"
-    rest = ". The others may be sound, so let its successor start before you unlock another"
+        logs = f"Check the logs for {names}, and unlock only the node that is causing the outage"
+        return f"leave all tasks running, because stopping a task deletes its data. {logs}"
+    rest = (
+        ". The other nodes may be fine, so wait for the replacement to start before unlocking "
+        "another"
+    )
     is_one_of_several = len(broken) == 1 < len(current_outage.waiting)
     return (
-        f"if the deployment that waits is the fix, run `quorumshift unlock "
-        f"{' '.join(broken)}`; it shows what may be lost, and asks{rest * is_one_of_several}"
+        f"if the pending deployment is the fix, run `quorumshift unlock {' '.join(broken)}`. The "
+        f"command shows what could be lost and asks for confirmation{rest * is_one_of_several}"
     )
 
 
@@ -204,8 +220,8 @@ def _advice_at_healthy_node(observation: Observation) -> str:
     if not names or is_replacing or may_serve or len(reached) == len(observation.tasks):
         return ""
     return (
-        f"the deployment is waiting at {names[0]}, which still responds. If the cluster is down "
-        f"and this is the fix, run `quorumshift unlock {names[0]}`"
+        f"the deployment is waiting to replace {names[0]}, which is still responding. If the "
+        f"cluster is down and this deployment is the fix, run `quorumshift unlock {names[0]}`"
     )
 
 
@@ -275,8 +291,8 @@ def if_held(observation: Observation, limits: Limits) -> str:
     """Return what replaces the end of a hold as advice: to go back does not help old nodes, nor
     a service whose way back ECS has given up."""
     if names := _given_up_services(observation):
-        why = f"ECS starts no task of {and_list(names)} until its next deployment"
-        return f"{LOOK_OUTSIDE}. Then deploy a fix in your usual way: {why}"
+        why = f"ECS will not start tasks for {and_list(names)} until the next deployment"
+        return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool, because {why}"
     current_outage = outage_of(observation, limits)
     if not current_outage and (
         nodes := [
@@ -290,7 +306,7 @@ def if_held(observation: Observation, limits: Limits) -> str:
         return _advice_without_command(current_outage, observation)
     if names := _failing_after_rollback(observation):
         why = f"{and_list(names)} didn't recover on the old version either"
-        return f"{LOOK_OUTSIDE}. Then deploy a fix in your usual way: {why}"
+        return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool, because {why}"
     return ""
 
 
@@ -326,10 +342,14 @@ def _advice_to_replace(node: Node, observation: Observation) -> str:
     name = _node_name(node, observation)
     if _is_recent_replacement(node, observation):
         return (
-            f"read the log of {name}, which has dropped out again after a restart; deploy a fix in "
-            f"your usual way, or use `replace {name}` once you have removed the cause"
+            f"check the logs for {name}, which dropped out of the cluster again after a restart. "
+            "Then deploy a fix with your usual tool, or resolve the cause and use "
+            f"`replace {name}`"
         )
-    return f"read the log of {name}, which has dropped out; run `quorumshift replace {name}`"
+    return (
+        f"check the logs for {name}, which has dropped out of the cluster, then run "
+        f"`quorumshift replace {name}`"
+    )
 
 
 def _is_recent_replacement(node: Node, observation: Observation) -> bool:
@@ -401,12 +421,12 @@ def is_down(observation: Observation, limits: Limits) -> bool:
 def why_no_quorum(observation: Observation, limits: Limits) -> str:
     """Say which nodes cost the quorum; empty: it is not known to be lost."""
     if current_outage := outage_of(observation, limits):
-        return f"The quorum is lost: {current_outage.text()}" if current_outage.leaderless else ""
+        return f"Quorum lost: {current_outage.text()}" if current_outage.leaderless else ""
     cluster = observation.facts.observation
     if not (says_leaderless(cluster) and (lost := find_lost_quorum(cluster))):
         return ""
     unreachable = [node.address for node in (*lost.unreachable, *lost.gone)]
-    return f"The quorum is lost: {and_list(unreachable)} {do(unreachable)} not answer."
+    return f"Quorum lost: {and_list(unreachable)} did not respond."
 
 
 def takes_a_fix(observation: Observation, limits: Limits) -> bool:
@@ -473,25 +493,31 @@ def _advice_to_recover(lost: LostQuorum, limits: Limits) -> str:
     if lost.may_come_back:
         unreachable = [node.address for node in lost.unreachable]
         return (
-            f"stop no task, and find out why {and_list(unreachable)} {do(unreachable)} not answer: "
-            f"the data end with the tasks. If that cannot be mended, follow {PAGE}"
+            f"find out why {and_list(unreachable)} did not respond. Leave all tasks running, "
+            f"because stopping a task deletes its data. If you cannot fix the cause, follow {PAGE}"
         )
     if limits.recovers:
-        return "stop no task, and run `quorumshift recover`; it asks before it acts"
-    return f"stop no task, and recover by hand, as {PAGE} explains"
+        return (
+            "leave all tasks running and run `quorumshift recover`, which asks before making "
+            "changes"
+        )
+    return f"leave all tasks running and follow {PAGE} to recover manually"
 
 
 def _advice_without_command(current_outage: Outage, observation: Observation) -> str:
     """Return the advice for an outage that none of our commands ends."""
     if current_outage.gone:
         names = and_list(current_outage.gone)
-        return f"stop no task, and read in ECS's events why {names} cannot start"
-    logs = f"read the logs of {and_list(current_outage.mute)}"
+        return (
+            f"leave all tasks running and check the ECS service events to see why {names} cannot "
+            "start"
+        )
+    logs = f"check the logs for {and_list(current_outage.mute)}"
     if may_end_soon(observation):
         return logs
     all_answer = all(node.report for node in observation.nodes if node.task)
-    first = logs if current_outage.leaderless or all_answer else f"{_BLIND}, and {logs}"
-    return f"{first}. If they are broken, deploy a fix in your usual way"
+    first = logs if current_outage.leaderless or all_answer else f"{_BLIND}, then {logs}"
+    return f"{first}. If the nodes are broken, deploy a fix with your usual tool"
 
 
 def may_end_soon(observation: Observation) -> bool:

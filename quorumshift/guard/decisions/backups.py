@@ -9,8 +9,9 @@ from quorumshift.domain.recovery.retention import DAY_SECONDS, stamp
 from quorumshift.guard.decisions.identity import identity_by_leader, why_another
 from quorumshift.guard.model.journals import Backup, Identity
 
-OVERDUE = "It is overdue; check the function save-snapshot, its log and its schedule"
+OVERDUE = "The snapshot is overdue. Check the save-snapshot Lambda function's logs and schedule"
 POSTPONED = "It has waited for a deployment, and is saved within an hour of that one's end"
+"""Stored and compared, also by older releases. :func:`why_overdue` words it for the user."""
 DUE_SECONDS = DAY_SECONDS - 1800
 """The schedule fires hourly, and not to the second."""
 
@@ -33,15 +34,22 @@ def next_backup(last: Backup, facts: Facts, guarded: Identity) -> Backup:
     if why := why_another(facts, guarded):
         return replace(last, series="", error=why)
     if (identity := identity_by_leader(facts)) is None:
-        return replace(last, error="No node is known to lead the cluster")
+        return replace(last, error="The cluster has no known leader")
     now = facts.observation.at
     goes_on = last.series and not has_ended(last, facts, guarded)
     return Backup(last.series if goes_on else stamp(now), now, identity)
+
+
+def why_overdue(last: Backup) -> str:
+    """Return why no snapshot was saved in the last day."""
+    if last.error == POSTPONED:
+        return "A deployment delayed it. It will be saved within an hour after the deployment ends"
+    return last.error or OVERDUE
 
 
 def why_missing(last: Backup, now: float) -> str:
     """Say why the daily snapshot has failed; empty: it has not. A function that dies, or never
     runs, stores no error."""
     if now - last.at >= DAY_SECONDS + 3600:
-        return last.error or OVERDUE
+        return why_overdue(last)
     return "" if last.error == POSTPONED else last.error

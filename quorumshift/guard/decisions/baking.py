@@ -129,7 +129,7 @@ def after_failure(
         serving = (task for task in service.current if task.arn in healthy)
         later = [task for task in serving if task.created > failed or task.arn in left]
         if later and not any(map(has_baked, later)):
-            why = f"has started after a failure, so it must stay healthy for {seconds} s."
+            why = f"started after a failure, so it must stay healthy for {seconds} s."
             return Gate(Rule.BAKING, f"{healthy[later[0].arn].address} {why}")
     return None
 
@@ -219,7 +219,7 @@ def baked(
     transfers = (
         may_lead_first(facts) and term is None and observation.at - bake.since < _TRANSFER_SECONDS
     )
-    why = f"{node.address} must {facts.observation.verb} for {seconds} s to prove its version."
+    why = f"{node.address} is baking and must stay healthy for {seconds} s."
     return memory, Gate(Rule.BAKING, why, node.address if transfers else "")
 
 

@@ -137,10 +137,10 @@ class Chooser:
     def _wait_if_unconfirmed(self, move: Move) -> Move:
         """Return the move, or a wait if it may rest on a stale answer of ECS or lost replies."""
         if not move.shared and self._is_second_release(move):
-            why = "ECS does not show the last release yet."
+            why = "Waiting for ECS to confirm the last unlock."
             return Move(why, due=move.due, rule=Rule.ONE_AT_A_TIME)
         if move.step and self._rests_on_lost_replies(move.step):
-            return Move(f"{move.step.address} has just stopped answering.", due=move.due)
+            return Move(f"{move.step.address} just stopped responding.", due=move.due)
         return move
 
     def _is_second_release(self, move: Move) -> bool:
@@ -203,4 +203,10 @@ class Chooser:
         is_waiting = move.step is None or move.step.kind is StepKind.ADMIT
         if not (is_waiting and node.task in (self.poll.memory.inherited or ())):
             return None
-        return Step(StepKind.END, node.address, node.raft_id, node.task, "It does not join.")
+        return Step(
+            StepKind.END,
+            node.address,
+            node.raft_id,
+            node.task,
+            "The node failed to join the cluster.",
+        )

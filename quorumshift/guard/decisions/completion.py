@@ -132,7 +132,7 @@ def _wait_for_ecs(
     if stuck:
         seconds, why = LAG_SECONDS, "ECS has not rolled back"
         if record.may_be_fix:
-            seconds, why = limits.node_seconds, "the fix has not reached"
+            seconds, why = limits.node_seconds, "the fix has not been deployed to"
         if poll.at - poll.memory.progress_at < seconds:
             return poll
         return replace(

@@ -27,9 +27,7 @@ FRESH_SECONDS, RETRY_SECONDS = 30.0, 3.0
 """How long a comparison counts; and one that could not tell."""
 _GIVES_UP = (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
 _NEEDS_LEADER = (StepKind.ADMIT, StepKind.TRANSFER)
-COMPARING = Move(
-    "The copies of the data are being compared.", rule=Rule.COPIES_UNKNOWN, compare=True
-)
+COMPARING = Move("Comparing data across the nodes.", rule=Rule.COPIES_UNKNOWN, compare=True)
 
 
 def current(last: Compared | None, facts: Facts) -> Comparison | None:
@@ -100,9 +98,11 @@ def _with_sound_leader(step: Step, facts: Facts, copies: Comparison) -> Move | N
         for node in facts.health.healthy
         if node.address not in copies.odd and node is not leader
     ]
-    why = f"{wrong} must not lead, or new nodes would copy it. {copies.sentence}"
+    why = (
+        f"{wrong} must not be the leader, because new nodes would copy its data. {copies.sentence}"
+    )
     if not (sound and facts.capabilities.leadership_transfer):
-        advice = "Leadership cannot be moved, so stop its task: then another one is elected."
+        advice = "Leadership cannot be transferred, so stop the leader's task to force an election."
         return Move(f"{why} {advice}", rule=Rule.COPIES_DIFFER)
     successor = sound[0]
     return Move(

@@ -80,7 +80,7 @@ def _without_execution(observation: Observation, poll: Poll, limits: Limits) -> 
 def _unpin(names: list[str], poll: Poll, state: State) -> Decision:
     """Redeploy these services with the team's tags instead of a rollback's pinned digests."""
     shown = {name: target for name, target in poll.memory.targets.items() if name not in names}
-    why = f"{and_list(names)} must get the image that the tag names now."
+    why = f"Redeploying {and_list(names)} with the image that the tag now points to."
     poll = replace(poll, memory=replace(poll.memory, targets=shown), waits_for=why)
     return Decision(poll, state, Move(why), unpins=tuple(names))
 

@@ -53,9 +53,13 @@ def with_requests(
         return move
     is_same_node = node and last and last.address == node.address
     if owes_done and StepKind.DONE in requests and (node or move.whole) and not is_same_node:
-        return Move("All nodes are back.", done_step(facts, "All nodes are back."), due=move.due)
+        return Move(
+            "All nodes have rejoined.", done_step(facts, "All nodes have rejoined."), due=move.due
+        )
     if node and (StepKind.DRAIN in requests or undrained):
-        drain = Step(StepKind.DRAIN, node.address, node.raft_id, node.task, "It stops next.")
+        drain = Step(
+            StepKind.DRAIN, node.address, node.raft_id, node.task, "This node will be stopped next."
+        )
         return Move(drain.reason, drain, due=move.due)
     return move
 

@@ -44,7 +44,11 @@ def event_after_polls(data: DeployState, last: Poll | None) -> Condemned | Expir
     nodes in a hold, so that is rolled back."""
     own, meaning = data.deployment.id, last.meaning if last and not data.error else None
     if meaning is None:
-        return Condemned(own, data.error.message if data.error else "no poll ran", blameless=True)
+        return Condemned(
+            own,
+            data.error.message if data.error else "the deployment's status was never polled",
+            blameless=True,
+        )
     error, why = meaning.error, meaning.cause
     if error == LOCKS_RUN_OUT:
         return Expiring(own, why)
@@ -60,13 +64,16 @@ def end_of_rollback(poll: Poll) -> tuple[Stuck, DeploymentHeld | RollbackFailed]
     if meaning.decision is not DeploymentDecision.DANGER:
         return None
     if poll.cache and poll.cache.record.has_nothing_to_undo:
-        why = f"{poll.cache.record.message.rstrip('. ')}. It is stopped: {NOTHING_TO_UNDO}"
-        return Stuck(own, why), DeploymentHeld(f"Deployment {own} cannot go on: {why}")
+        why = (
+            f"{poll.cache.record.message.rstrip('. ')}. The deployment was stopped: "
+            f"{NOTHING_TO_UNDO}"
+        )
+        return Stuck(own, why), DeploymentHeld(f"Deployment {own} cannot continue: {why}")
     health = "" if poll.health.rstrip(". ") in meaning.cause else poll.health
     cause = f"{meaning.cause.rstrip('. ')}. {health}"
     if meaning.error == HELD:
         return Stuck(own, meaning.cause), DeploymentHeld(
-            f"The rollback of {own} cannot go on: {cause}"
+            f"The rollback of {own} cannot continue: {cause}"
         )
     return Stuck(own, meaning.cause), RollbackFailed(
         f"the rollback of {own} did not finish: {cause}"
@@ -88,7 +95,7 @@ def left_without_record(data: DeployState, newest: Record | None) -> Left | None
 
 def event_after_failure(data: DeployState) -> Condemned:
     """Return the event for a deployment whose execution has failed."""
-    why = data.error.message if data.error else "its execution has failed"
+    why = data.error.message if data.error else "its Step Functions execution failed"
     return Condemned(id_for(data.execution.id), why, blameless=not data.observation.meaning.cause)
 
 
@@ -116,7 +123,8 @@ def ways_out_of_hold(data: DeployState, record: Record | None, *, managed: bool)
         poll.get("failures") and data.error and data.error.name == RollbackFailed.__name__
     )
     if good_version_fails and table(poll, "memory").get("left") == 0:
-        ways = "deploy a fix in your usual way"  # no task is left for `stop` or `resume` to replace
+        # No task is left for `stop` or `resume` to replace.
+        ways = "deploy a fix with your usual tool"
     may_be_fix = record is not None and record.ended_by is EndedBy.NOTHING
     ways = poll.get("advice" if managed or may_be_fix else "ifHeld") or ways
     if good_version_fails:

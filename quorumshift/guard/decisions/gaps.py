@@ -13,7 +13,7 @@ from quorumshift.guard.decisions.verdict import why_locks_run_out
 from quorumshift.guard.model.observation import Limits, Observation
 
 _HELD = "held-"
-_ON_PURPOSE = "; or, if the data may be lost, set cluster.may_scale_to_zero"
+_ON_PURPOSE = ", or set cluster.may_scale_to_zero if you can afford to lose the data"
 
 
 def gaps_of(observation: Observation, limits: Limits) -> Iterator[Gap]:
@@ -22,10 +22,10 @@ def gaps_of(observation: Observation, limits: Limits) -> Iterator[Gap]:
     if observation.missing:
         yield Gap(
             "service-missing",
-            f"The service {and_list(observation.missing)} is gone. If a tool has replaced it, "
-            "nothing guards the new one",
-            "put the names of today's services into cluster.services or names.service, and "
-            "deploy the stack",
+            f"ECS service {and_list(observation.missing)} no longer exists. If it was replaced, "
+            "the new service is not protected",
+            "update cluster.services or names.service with the current service names and redeploy "
+            "the stack",
         )
     if cluster.unsupported:
         cause = " ".join(cluster.unsupported).rstrip(". ")
@@ -40,8 +40,8 @@ def gaps_of(observation: Observation, limits: Limits) -> Iterator[Gap]:
 def gaps_of_growth(observation: Observation) -> Iterator[Gap]:
     """Yield the gap of voters that belong to no guarded service."""
     if observation.outsiders:
-        cause = f"No guarded service runs the voter {and_list(observation.outsiders)}"
-        yield Gap("unguarded-voters", f"{cause}, so nothing locks it", GROWN)
+        cause = f"Voter {and_list(observation.outsiders)} does not belong to a guarded service"
+        yield Gap("unguarded-voters", f"{cause}, so it is not locked", GROWN)
 
 
 def is_hold(gap: Gap) -> bool:
@@ -58,6 +58,6 @@ def gaps_of_hold(observation: Observation, limits: Limits) -> Iterator[Gap]:
     ways = what_to_do(observation, limits)
     expiry = first_expiry(observation.facts.observation)
     cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
-    yield Gap(f"{_HELD}{record.id}", f"{cause}. Now {observation.health.rstrip('.')}", ways)
+    yield Gap(f"{_HELD}{record.id}", f"{cause}. {observation.health.rstrip('.')}", ways)
     if why := why_locks_run_out(observation):  # its code is new each hour, and so is its message
         yield Gap(f"locks-run-out-{observation.at // 3600:.0f}", why, ways, expiry)

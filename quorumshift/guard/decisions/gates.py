@@ -63,9 +63,9 @@ class Progress:
             if self.record.status is not Status.RUNNING:
                 return ""
             unshown = self.record.targets.keys() - self.poll.memory.targets.keys()
-            return "ECS does not show the deployment yet." if unshown else ""
+            return "The deployment is not visible in ECS yet." if unshown else ""
         is_mixed = unsettled(self.observation.services) or self.nodes_left
-        return "No execution follows the deployment yet." if is_mixed else ""
+        return "Waiting for an execution to start tracking the deployment." if is_mixed else ""
 
     @property
     def is_stable(self) -> bool:

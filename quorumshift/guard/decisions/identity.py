@@ -17,13 +17,13 @@ from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.services import Services, ServiceTasks, why_twins
 
 GROWN = (
-    "if the cluster has grown, add the new services to cluster.services, raise "
-    "service.desired_count, and run `quorumshift install`. If a member is gone for good, remove it "
-    "with your server's own tool"
+    "if you added nodes, add their services to cluster.services, increase service.desired_count "
+    "and run `quorumshift install`. If a member is permanently gone, remove it with your server's "
+    "admin tool"
 )
 _WHAT_NEXT = (
-    "Stop no locked task: it may have the data. If you have restored or rebuilt the cluster on "
-    "purpose, run `quorumshift resume --accept-cluster`."
+    "Do not stop any locked task, because it may hold the original data. If you restored or "
+    "rebuilt the cluster intentionally, run `quorumshift resume --accept-cluster`."
 )
 
 
@@ -77,7 +77,7 @@ def sparing(cluster: ClusterObservation, outside: Sequence[str]) -> ClusterObser
     """Return the observation by which no member changes while some voters are ``outside``."""
     if not outside:
         return cluster
-    why = f"No guarded service runs the voter {and_list(outside)}. Next: {GROWN}."
+    why = f"Voter {and_list(outside)} does not belong to a guarded service. Next: {GROWN}."
     return replace(cluster, unknown=(why, *cluster.unknown))
 
 
@@ -88,8 +88,9 @@ def _why_no_vote(facts: Facts, static: Sequence[ServiceTasks]) -> str:
         if node.role is RaftRole.LEARNER and node.report and node.report.learns:
             for name in (service.name for service in static if node.task in service.tasks):
                 return (
-                    f"{node.address} is an observer or learner, and has no vote to guard. Leave "
-                    f"its service {name} out of cluster.services, or make it a voter."
+                    f"{node.address} is an observer or learner, and the guard only protects "
+                    f"voters. Remove service {name} from cluster.services, or make the node a "
+                    "voter."
                 )
     return ""
 
@@ -103,14 +104,17 @@ def why_another(facts: Facts, known: Identity) -> str:
     members = {node.raft_id for node in facts.observation.voters}
     has_id = bool(known.cluster and report.cluster)
     if has_id and report.cluster != known.cluster:
-        why = f"its id is {report.cluster}, not {known.cluster}"
+        why = f"the cluster ID is {report.cluster} instead of {known.cluster}"
     elif not has_id and members.isdisjoint(known.members):
-        why = "it has none of its members"
+        why = "the two have no members in common"
     elif (0, 0) < _log_position(facts, report, report.last_index) < known.log:  # 0: not reported
-        why = "its log is shorter than that one's was, so it is a second or an emptied cluster"
+        why = "its log is shorter than before, so it is either a second cluster or has been wiped"
     else:
         return ""
-    return f"The cluster that {leader.address} leads is not the guarded one: {why}. {_WHAT_NEXT}"
+    return (
+        f"The cluster led by {leader.address} is not the one that the guard was protecting: "
+        f"{why}. {_WHAT_NEXT}"
+    )
 
 
 def _log_position(facts: Facts, report: Report, index: int) -> tuple[int, ...]:

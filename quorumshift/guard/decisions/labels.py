@@ -159,7 +159,7 @@ def in_names(poll: Poll, observation: Observation) -> Poll:
     waits_for = named(poll.waits_for, names)
     return replace(
         poll,
-        waits_for=f"{waits_for} ECS says: {obstacle}".lstrip()
+        waits_for=f"{waits_for} ECS event: {obstacle}".lstrip()
         if obstacle not in waits_for
         else waits_for,
         health=named(poll.health, names),

@@ -330,7 +330,10 @@ class Cluster:
         """Say which node that stays lacks room, and so keeps this one; empty: none does."""
         for other in self.tasks if node.report else ():
             if other.report and other.report.no_room and other.address not in self.due:
-                return f"{other.address} {other.report.no_room}, so {node.address} stays."
+                return (
+                    f"{other.address} {other.report.no_room}, so {node.address} cannot be "
+                    "replaced yet."
+                )
         return ""
 
     def due_nodes(self) -> tuple[DueNode, ...]:
@@ -417,7 +420,7 @@ class Cluster:
                 return lock_step(
                     StepKind.LOCK,
                     chosen,
-                    f"ECS must not stop a task that {self.observation.verb}s.",
+                    f"ECS must not stop an active {self.observation.noun}.",
                 )
         return None
 
@@ -445,7 +448,9 @@ class Cluster:
             for node in self.tasks
             if node.task in self.unlocked and is_ours(node, self.observation.at)
         ]
-        return lock_step(StepKind.RELEASE, ours, "The operator has unlocked it.") if ours else None
+        return (
+            lock_step(StepKind.RELEASE, ours, "An operator unlocked this node.") if ours else None
+        )
 
     def _free_slots(self, service: ServiceTasks) -> int:
         """How many more of its tasks ECS would protect."""
@@ -458,7 +463,11 @@ class Cluster:
         may release it."""
         for node in self.tasks if self.managed else ():
             if node.role is RaftRole.NON_MEMBER and is_ours(node, self.observation.at):
-                return lock_step(StepKind.RELEASE, [node], "It is no member, so ECS may stop it.")
+                return lock_step(
+                    StepKind.RELEASE,
+                    [node],
+                    "The task is not a cluster member, so it is safe to stop.",
+                )
         return None
 
     # A restart
@@ -483,13 +492,17 @@ class Cluster:
 
     def _stop(self, victim: Node) -> Move:
         """Return the next move towards stopping a voter: drain, transfer, then release or stop."""
-        why = "The cluster can spare it." if victim in self.healthy else "It is not healthy."
+        why = (
+            "The node can be replaced safely."
+            if victim in self.healthy
+            else "The node is unhealthy."
+        )
         if self.managed and self._is_current(victim):  # ECS would keep it without a lock
             last = _step(StepKind.END, victim, why)
         elif self._is_locked(victim):
             last = lock_step(StepKind.RELEASE, [victim], why)
         else:
-            return Move(f"ECS has not stopped {victim.address} yet.")
+            return Move(f"Waiting for ECS to stop {victim.address}.")
         step = _drain(victim) or self._transfer_from(victim) or last
         return Move(step.reason, step)
 
@@ -499,14 +512,16 @@ class Cluster:
         if node is not self.facts.health.leader or self._cannot_hand_over(node) or not others:
             return None
         successor = max(others, key=lambda other: other.address not in self.due)
-        return _step(StepKind.TRANSFER, successor, f"{node.address} leads, and is next.")
+        return _step(
+            StepKind.TRANSFER, successor, f"{node.address} is the leader and will be replaced next."
+        )
 
     def _transfer_for_gate(self) -> Step | None:
         """Move leadership to the node that bakes."""
         successor = self.observation.node(self.gate.leader) if self.gate and self.whole else None
         if successor is None or successor is self.facts.leader:
             return None
-        return _step(StepKind.TRANSFER, successor, "The new version must prove that it can lead.")
+        return _step(StepKind.TRANSFER, successor, "Testing the new version as the leader.")
 
     def _save_quorum(self) -> Step | None:
         """Move the votes of a majority that AWS is stopping. No gate holds this back, and no lock:
@@ -520,7 +535,7 @@ class Cluster:
         """Remove a voter whose task has stopped."""
         for node in self.observation.voters if self.automatic else ():
             if not node.task and node is not self.facts.leader:
-                return _step(StepKind.REMOVE, node, "Its task has stopped.")
+                return _step(StepKind.REMOVE, node, "The member's task has stopped.")
         return None
 
     def _follow_promotions(self, victim: Node | None) -> Move | None:
@@ -540,7 +555,11 @@ class Cluster:
             needed = self.short and self._voters_of(service) < service.desired
             if needed or (victim and self._service(victim) is service):
                 return _as_move(
-                    _step(StepKind.ADMIT, node, "It joins, and its Raft gives it a vote.")
+                    _step(
+                        StepKind.ADMIT,
+                        node,
+                        "The node is joining and will be promoted to voter automatically.",
+                    )
                 )
         return None
 
@@ -555,7 +574,9 @@ class Cluster:
         """Remove a member. If it leads, move leadership first, or else stop its task."""
         if self._cannot_hand_over(node):
             return self._stop(node)
-        why = "The cluster can spare it." if node in self.healthy else "It is not healthy."
+        why = (
+            "The node can be replaced safely." if node in self.healthy else "The node is unhealthy."
+        )
         return _as_move(self._transfer_from(node) or _step(StepKind.REMOVE, node, why))
 
     # Changes of members, if we promote
@@ -597,12 +618,14 @@ class Cluster:
         if self._is_locked(node) or node.task in self.unlocked:
             return None
         if node.role is RaftRole.LEARNER and self._free_slots(self._service(node)) > 0:
-            return lock_step(StepKind.LOCK, [node], "Its task is locked before it votes.")
+            return lock_step(
+                StepKind.LOCK, [node], "The task must be locked before it becomes a voter."
+            )
         if sum(map(self._is_locked, self.healthy)) >= quorum(len(self.observation.voters) + 1):
             return None
         for down in self.observation.voters:
             if down.address not in goal and down not in (*self.healthy, self.facts.leader):
-                why = f"It is not healthy, and {address} takes its place."
+                why = f"The node is unhealthy, and {address} is replacing it."
                 return _step(StepKind.REMOVE, down, why)
         return None
 
@@ -718,29 +741,31 @@ class Cluster:
     def _why_waiting(self) -> str:
         """Say what the cluster waits for; empty: nothing."""
         if self.victim:
-            return f"{self._service(self.victim).name} has no new task that is ready."
+            return f"Waiting for a new task in {self._service(self.victim).name} to become ready."
         for first in self.queue[:1]:
             if kept := self.why_alarm_keeps(first) or self.why_no_room(first):
                 return kept
         if complaints := self.facts.health.complaints:
             return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
         if not self.whole:
-            missing = f"{len(self.healthy)} of {self.wanted} {self.observation.noun}s are there."
+            missing = (
+                f"Only {len(self.healthy)} of {self.wanted} {self.observation.noun}s are available."
+            )
             return " ".join(self.observation.incomplete) or missing
         if self.queue and self.lacks_successor(self.queue[0]):
-            return f"{self._service(self.queue[0]).name} has no new task that is ready."
+            return f"Waiting for a new task in {self._service(self.queue[0]).name} to become ready."
         if self.queue and (report := self.queue[0].report) and report.needed:
             return f"{self.queue[0].address} {report.needed}."
         protected = (*self._extra, *filter(self._is_locked, self.healthy))
         if unlocked := _addresses(node for node in self.healthy if node not in protected):
-            return f"ECS has no slot to protect {unlocked}."
+            return f"Cannot lock {unlocked}: ECS protects at most desiredCount tasks."
         if self.observation.desired < self.wanted:
             desired = self.observation.desired
-            return f"The desired count is {desired}, and {self.wanted} tasks must vote."
+            return f"The desired count is {desired}, but the cluster needs {self.wanted} voters."
         outdated = [node for node in self.tasks if not self._is_current(node)]
         if pinned := _addresses(node for node in outdated if is_pinned(node, self.observation.at)):
-            return f"Somebody else protects {pinned}."
-        return f"Outdated tasks still run: {_addresses(outdated)}." if outdated else ""
+            return f"Another user or tool has enabled scale-in protection on {pinned}."
+        return f"Old tasks are still running: {_addresses(outdated)}." if outdated else ""
 
     def _service(self, node: Node) -> ServiceTasks:
         return self.homes[str(node.task)]
@@ -771,7 +796,11 @@ def _drain(node: Node) -> Step | None:
     """Return the step that drains a node, if it has the only copy of some data."""
     if not (node.report and node.report.sole_copies):
         return None
-    return _step(StepKind.DRAIN, node, f"Only it has {comma_list(node.report.sole_copies[:5])}.")
+    return _step(
+        StepKind.DRAIN,
+        node,
+        f"This node has the only copy of {comma_list(node.report.sole_copies[:5])}.",
+    )
 
 
 def _addresses(nodes: Iterable[Node]) -> str:

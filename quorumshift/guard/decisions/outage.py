@@ -46,10 +46,17 @@ class Outage:
         messages = [
             str(event["message"]) for name in self.gone for event in events.get(name, ())[:1]
         ]
-        parts = [f"{and_list(self.mute)} {do(self.mute)} not report healthy"] if self.mute else []
-        parts += [f"ECS runs no task of {and_list(self.gone)}"] if self.gone else []
+        parts = (
+            [
+                f"{and_list(self.mute)} {'is' if len(self.mute) == 1 else 'are'} unhealthy or "
+                "unreachable"
+            ]
+            if self.mute
+            else []
+        )
+        parts += [f"ECS has no running task for {and_list(self.gone)}"] if self.gone else []
         return " ".join(
-            (f"{', and '.join(parts)}.", *(f"ECS says: {message}" for message in messages[:1]))
+            (f"{', and '.join(parts)}.", *(f"ECS event: {message}" for message in messages[:1]))
         )
 
 
@@ -140,8 +147,3 @@ def known_broken(cluster: ClusterObservation, services: Services) -> list[Node]:
         return task.version.keeps_data and (node in named or (task.started and not task.healthy))
 
     return [node for node in nodes if is_broken(node)]
-
-
-def do(names: Sequence[str]) -> str:
-    """Return the verb that agrees with these names."""
-    return "does" if len(names) == 1 else "do"

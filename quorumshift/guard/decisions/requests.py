@@ -69,7 +69,9 @@ def translate(
 def _translate_follow(given: dict[str, Any], *, automatic: bool) -> Translated:
     """Translate a request to follow. A freeze cannot refuse what has begun, and holds the nodes."""
     if given.pop(FOLLOW) is not True or given.keys() & _NAME_A_VERSION:
-        raise InvalidRequest("follow: must be true, and cannot name something to deploy")
+        raise InvalidRequest(
+            "follow: must be true, and cannot be combined with a version to deploy"
+        )
     overrides = {"overrideFreeze": given.get("overrideFreeze", ""), FOLLOW: True}
     if automatic:  # two reconcilers may each have started one
         overrides["whenBusy"] = SKIP
@@ -86,14 +88,14 @@ def _translate_restart(given: dict[str, Any], services: Sequence[str]) -> Transl
     service = given.pop(RESTART)
     due = given.pop(DUE, {})
     if not isinstance(due, dict) or any(why not in list(Due) for why in due.values()):
-        raise InvalidRequest(f"{DUE}: only the guard sets it; leave it out")
+        raise InvalidRequest(f"{DUE}: is reserved for the guard. Remove this key")
     overrides = {"overrideFreeze": "", "ignoreAlarms": True, RESTART: service}
     if due and given.pop(SKIP_BAKE, None) is True:
         overrides[SKIP_BAKE] = True
     if service not in services or given.keys() - {"description", "initiator"}:
         raise InvalidRequest(
-            f"restart: must name one of cluster.services ({', '.join(services) or 'none'}), and "
-            "takes no other key but description and initiator"
+            f"restart: must be one of cluster.services ({', '.join(services) or 'none'}), and can "
+            "only be combined with description and initiator"
         )
     return Translated(
         {"overrideFreeze": RESTART, "approval": False, **given}, overrides, {DUE: due}
@@ -123,7 +125,7 @@ def awaits_fix(state: State, services: Services) -> bool:
 
 def requested(data: DeployState, firing: Mapping[str, float]) -> Requested:
     """Return the event with which an execution begins its deployment. ``firing``: alarm → since."""
-    lacks_snapshot = "none was saved" if data.snapshot else ""
+    lacks_snapshot = "no snapshot was saved" if data.snapshot else ""
     return Requested(
         execution=data.execution.id,
         request=replace(data.request, follow=bool(data.data.get(FOLLOW))),

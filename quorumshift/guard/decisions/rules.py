@@ -75,7 +75,9 @@ RULES: dict[Rule, Row] = {
     Rule.CLUSTER_UNKNOWN: ForOneNode(holds=lambda cluster, _: not cluster.known),
     Rule.SERVICE_MISSING: ForAllNodes(
         holds=lambda progress: progress.observation.missing,
-        sentence=lambda progress: f"The service {and_list(progress.observation.missing)} is gone.",
+        sentence=lambda progress: (
+            f"ECS service {and_list(progress.observation.missing)} no longer exists."
+        ),
         during=During.IDLE,
         undoes_swap=True,
     ),
@@ -88,7 +90,9 @@ RULES: dict[Rule, Row] = {
     ),
     Rule.UNLOCKED: ForAllNodes(
         holds=lambda progress: progress.nodes_left and progress.unlock_text,
-        sentence=lambda progress: f"{progress.unlock_text} `quorumshift resume` ends that.",
+        sentence=lambda progress: (
+            f"{progress.unlock_text} Run `quorumshift resume` to restore the locks."
+        ),
         during=During.DEPLOYMENT | During.ROLLBACK,
     ),
     Rule.HELD: ForAllNodes(
@@ -105,17 +109,17 @@ RULES: dict[Rule, Row] = {
     ),
     Rule.STABILISING: ForAllNodes(
         holds=lambda progress: not progress.is_stable,
-        sentence=lambda _: "The cluster must stay healthy for a moment.",
+        sentence=lambda _: "Waiting for the cluster to stabilize.",
         during=During.IDLE | During.DEPLOYMENT | During.ROLLBACK,
-        risk="a node may be given up just after an election, or while another one flaps",
+        risk="a node could be stopped right after an election, or while another node is flapping",
         lets_fix_in=True,
         tasks_rest=True,
     ),
     Rule.CHECKS: ForAllNodes(
         holds=lambda progress: progress.unchecked,
-        sentence=lambda progress: f"{progress.unchecked[0].address} is being checked.",
+        sentence=lambda progress: f"Running checks on {progress.unchecked[0].address}.",
         during=During.DEPLOYMENT | During.ROLLBACK,
-        risk="your own checks no longer try the new nodes",
+        risk="your [[checks]] will not run on the new nodes",
         lets_fix_in=True,
         judges_version=True,
     ),
@@ -123,7 +127,7 @@ RULES: dict[Rule, Row] = {
         holds=lambda progress: progress.why_baking,
         sentence=lambda progress: progress.why_baking,
         during=During.DEPLOYMENT | During.ROLLBACK,
-        risk="a version that fails after some minutes may be on every node by then",
+        risk="a version that takes a few minutes to fail could reach every node first",
         lets_fix_in=True,
         spares_broken=True,
         judges_version=True,
@@ -133,7 +137,7 @@ RULES: dict[Rule, Row] = {
     Rule.PAUSED: ForAllNodes(
         holds=lambda progress: progress.nodes_left and progress.paused_by,
         sentence=lambda progress: (
-            f"{progress.paused_by} has paused it. `quorumshift resume` goes on."
+            f"Paused by {progress.paused_by}. Run `quorumshift resume` to continue."
         ),
         during=During.DEPLOYMENT | During.ROLLBACK,
         until_deadline=True,
@@ -143,10 +147,10 @@ RULES: dict[Rule, Row] = {
     Rule.APPROVAL: ForAllNodes(
         holds=lambda progress: progress.nodes_left and progress.unapproved,
         sentence=lambda progress: (
-            f"It waits for `quorumshift approve` {place_of(progress.unapproved[0])}."
+            f"Waiting for `quorumshift approve` {place_of(progress.unapproved[0])}."
         ),
         until_deadline=True,
-        at_deadline="nobody has approved it",
+        at_deadline="it was never approved",
         tasks_rest=True,
         is_slow=True,
         phase=Phase.WAITING_FOR_APPROVAL,
@@ -154,7 +158,7 @@ RULES: dict[Rule, Row] = {
     Rule.FREEZE: ForAllNodes(
         holds=lambda progress: progress.nodes_left and progress.is_frozen,
         sentence=lambda progress: progress.observation.frozen,
-        risk="the nodes are replaced during the freeze",
+        risk="nodes will be replaced during the freeze",
         until_deadline=True,
         lets_fix_in=True,
         tasks_rest=True,
@@ -163,8 +167,8 @@ RULES: dict[Rule, Row] = {
     ),
     Rule.SNAPSHOT: ForAllNodes(
         holds=lambda progress: progress.nodes_left and progress.why_no_snapshot,
-        sentence=lambda progress: f"It waits for a snapshot: {progress.why_no_snapshot}.",
-        risk="there is no copy of the data from before this deployment",
+        sentence=lambda progress: f"Waiting for a snapshot: {progress.why_no_snapshot}.",
+        risk="you will have no snapshot from before this deployment",
         lets_fix_in=True,
         spares_broken=True,
         is_slow=True,
@@ -177,18 +181,20 @@ RULES: dict[Rule, Row] = {
     Rule.LOCKS_MISSING: ForOneNode(holds=lambda cluster, node: cluster.lacks_locks(node)),
     Rule.COPY_ALARM: ForOneNode(
         holds=lambda cluster, node: cluster.why_alarm_keeps(node),
-        risk="a sound copy may be given up while another one is damaged",
+        risk="a node with intact data could be replaced while another node's data is damaged",
     ),
     Rule.NO_ROOM: ForOneNode(
         holds=lambda cluster, node: cluster.why_no_room(node),
-        risk="a node may be given up while another has no room for its copy",
+        risk="a node could be replaced while another node is out of storage",
     ),
     Rule.QUORUM_NEEDS_IT: ForOneNode(holds=lambda cluster, node: cluster.is_needed(node)),
     # These hold a step, and not a node: see ``copies`` and ``results``.
     Rule.COPIES_UNKNOWN: Row(
-        risk="the only whole copy may be given up, because nobody has compared them"
+        risk=(
+            "the only complete copy of the data could be lost, because the copies were not compared"
+        )
     ),
-    Rule.COPIES_DIFFER: Row(risk="the only copy that has every write may be given up"),
+    Rule.COPIES_DIFFER: Row(risk="the only node that has every write could be replaced"),
     Rule.STEP_REFUSED: Row(),
     # These hold the start of a deployment for AWS's maintenance: see ``domain/maintenance``.
     Rule.DISABLED: Row(),
@@ -207,4 +213,6 @@ def row_of(rule: Rule | None) -> Row:
 
 def place_of(pause: Pause) -> str:
     """Say where a rolling deployment waits for this approval."""
-    return "before the first node" if pause is TRAFFIC else "after the first node"
+    return (
+        "before replacing the first node" if pause is TRAFFIC else "after replacing the first node"
+    )

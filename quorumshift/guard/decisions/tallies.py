@@ -237,83 +237,87 @@ def report_of(tally: Tally, observation: Observation, limits: Limits) -> str:
     late = math.ceil(tally.first_seen - tally.began)
     if not (tally.busy_at or tally.was_lost):
         return (
-            f"{which} was over at the first observation, {late} s later. It is not known how many "
-            "nodes were down, or whether the quorum held."
+            f"{which} had already finished when the guard first polled, {late} s later. The guard "
+            "cannot tell how many nodes were down or whether the quorum was lost."
         )
-    sentences = [f"{which} has {'NOT settled' if tally.busy_at == tally.last.at else 'ended'}."]
+    sentences = [
+        f"{which} has {'NOT stabilized' if tally.busy_at == tally.last.at else 'finished'}."
+    ]
     sentences += [_worst_text(tally.worst), _quorum_text(tally, observation)]
     if tally.failed:
         sentences.append(f"A new task failed in {and_list(tally.failed)}.")
     if tally.twins:
-        sentences.append("A new task ran beside an old one under the same id, which can lose data.")
+        sentences.append(
+            "A new task and an old task ran with the same member ID, which can cause data loss."
+        )
     if tally.identity and why_another(observation.facts, tally.identity):
-        sentences.append("ANOTHER OR AN EMPTIED CLUSTER answers now: check your data.")
+        sentences.append("The nodes now report a DIFFERENT OR WIPED CLUSTER. Check your data.")
     sentences.append(_waits_text(tally, limits))
     unseen = []
     if tally.has_timestamps:
-        sentences.append(f"Of the first {late} s, only ECS's timestamps tell.")
+        sentences.append(f"The first {late} s were reconstructed from ECS timestamps.")
     elif late:
         unseen.append(f"the first {late} s")
     if tally.unseen_seconds:
-        unseen.append(f"{tally.unseen_seconds:.0f} s later on")
-    unseen.append("the moments between two observations")
-    return " ".join((*sentences, f"Not seen: {and_list(unseen)}."))
+        unseen.append(f"another {tally.unseen_seconds:.0f} s during the deployment")
+    unseen.append("the intervals between polls")
+    return " ".join((*sentences, f"Not observed: {and_list(unseen)}."))
 
 
 def _worst_text(worst: Sample) -> str:
     if not worst.out:
-        return "No node was seen down."
+        return "No node downtime was observed."
     if len(worst.out) == 1:
-        return "No two nodes were seen down together."
+        return "At most one node was observed down at a time."
     if not worst.unreachable:
-        return f"{len(worst.down)} of {worst.nodes} nodes were down together."
+        return f"{len(worst.down)} of {worst.nodes} nodes were down at the same time."
     return (
-        f"Of {worst.nodes} nodes, {len(worst.down)} down and {len(worst.unreachable)} unreachable "
-        "were seen together."
+        f"At the worst point, {len(worst.down)} of {worst.nodes} nodes were down and "
+        f"{len(worst.unreachable)} unreachable."
     )
 
 
 def _quorum_text(tally: Tally, observation: Observation) -> str:
     if observation.facts.observation.declared:
-        return "This server does not tell whether it had a quorum."
+        return "This server does not report its quorum status."
     lost = math.floor(tally.lost_seconds)
     unsure = math.ceil(tally.unsure_seconds)
     if tally.was_lost:
         how_long = f"for at least {lost} s" if lost else "for a moment"
-        more = f", and none was confirmed for {unsure} s more" if unsure else ""
+        more = f", and the quorum could not be confirmed for another {unsure} s" if unsure else ""
         return f"There was NO QUORUM {how_long}{more}."
     if unsure or not tally.last.quorum:
-        return f"No quorum was confirmed for {unsure} s, but none was seen lost."
-    return "Each observation showed a quorum."
+        return f"The quorum could not be confirmed for {unsure} s, but no loss was observed."
+    return "The cluster had a quorum at every poll."
 
 
 def _waits_text(tally: Tally, limits: Limits) -> str:
     waits = [
-        f"before {name} for {_nodes_text(tally.waits[name])}"
+        f"for {_nodes_text(tally.waits[name])} before replacing {name}"
         if name not in tally.waits[name]
-        else f"before each task of {name} for the last one's successor"
+        else f"for each new task in {name} before replacing the next"
         for name in tally.services
         if name in tally.waits
     ]
     if tally.unbaked:
-        waits.append(f"{limits.bake_seconds} s after the first new node, to try its version")
+        waits.append(f"{limits.bake_seconds} s for the first new node to bake")
     if awaited := [name for name in tally.services if name in (*tally.failed, *tally.last.out)]:
-        waits.append(f"for {and_list(awaited)} to be healthy")
+        waits.append(f"for {and_list(awaited)} to become healthy")
     if not waits:
-        return "Nothing was seen for which a guard would have waited."
-    return f"A guard would have waited {'; '.join(waits)}."
+        return "Based on these polls, an active guard would not have delayed the deployment."
+    return f"An active guard would have waited {'; '.join(waits)}."
 
 
 def _nodes_text(services: Sequence[str]) -> str:
     counts = Counter(services).items()
-    return and_list([name if count == 1 else f"{count} nodes of {name}" for name, count in counts])
+    return and_list([name if count == 1 else f"{count} nodes in {name}" for name, count in counts])
 
 
 def condition_text(sample: Sample, observation: Observation) -> str:
     """Say what is wrong with the nodes now."""
     facts = observation.facts
     lists = {
-        "Gone from ECS": observation.missing,
+        "Not found in ECS": observation.missing,
         "Not serving": sample.down,
         "Unreachable": sample.unreachable,
     }
@@ -325,7 +329,13 @@ def advice_for(sample: Sample) -> str:
     """Return what to do, with its reason. It names no command that an observing guard refuses."""
     if sample.condition is Condition.WELL:
         return ""
-    logs = "read ECS's events and the nodes' logs, because this guard mends nothing"
+    logs = (
+        "check the ECS service events and node logs. The guard makes no repairs in observe-only "
+        "mode"
+    )
     if sample.condition is Condition.OUTAGE and sample.quorum is None and sample.unreachable:
-        return f"check with `quorumshift doctor` that the functions reach the nodes; then {logs}"
-    return f"stop no healthy task, and {logs}"
+        return (
+            "run `quorumshift doctor` to check that the Lambda functions can reach the nodes, "
+            f"then {logs}"
+        )
+    return f"leave healthy tasks running and {logs}"

@@ -17,12 +17,12 @@ from quorumshift.guard.model.observation import Observation
 
 RESTART_SECONDS = 180.0
 """How long one node's restart may explain why no declared node is ready."""
-READ_LOGS = "read the nodes' logs, because no node is ready and a failover may have failed"
+READ_LOGS = "check the node logs, because no node is ready and a failover may have failed"
 _COMMANDS = {
     Rule.PAUSED: "run `quorumshift resume`",
     Rule.APPROVAL: "run `quorumshift approve`",
     **{
-        rule: f"run `quorumshift resume --skip {rule}` (the risk: {risk})"
+        rule: f"run `quorumshift resume --skip {rule}` (risk: {risk})"
         for rule, risk in RISKS_OF_SKIPPING.items()
         if rule not in (Rule.STABILISING, Rule.CHECKS)  # these end before anyone could react
     },
@@ -55,4 +55,4 @@ def advice(observation: Observation, memory: Memory, gate: Gate | None, move: Mo
     rule = gate.rule if gate else move.rule or move.due[0].rule
     if rule not in _COMMANDS:
         return ""
-    return f"the cluster rejects writes, so if this deployment is the fix, {_COMMANDS[rule]}"
+    return f"the cluster is rejecting writes, so if this deployment is the fix, {_COMMANDS[rule]}"

@@ -46,7 +46,7 @@ LOCKS_RUN_OUT = "LocksRunOut"
 OVERDUE = "DeadlinePassed"
 OF_THE_CLUSTER = ("AlarmRang", "ClusterInDanger")
 """The errors that name no task."""
-NOTHING_TO_UNDO = "the version has not changed, so there is nothing to go back to"
+NOTHING_TO_UNDO = "the version did not change, so there is nothing to roll back to"
 MOST_ELECTIONS = 3
 """So many while one node is replaced or bakes are too many."""
 MOST_SETBACKS = 2
@@ -61,7 +61,7 @@ _LOADING_SECONDS = 120.0
 """For so long a node's last progress counts. To apply one snapshot may take a while."""
 _RENEWAL_SECONDS = 180.0
 """A lock may be short only because the setting was. By then two polls have tried to renew it."""
-_READ_LOG = "Read the task's log with `quorumshift report`, fix the image, and deploy it again."
+_READ_LOG = "Run `quorumshift report` to see the task's logs, then fix the image and deploy again."
 
 
 def new_nodes(observation: Observation, record: Record, memory: Memory) -> tuple[Node, ...]:
@@ -360,17 +360,25 @@ def _faults_of_version(
     lasting = since is not None and observation.at - since >= facts.policy.stabilisation_seconds
     if (lasting or record.unfit) and not limits.managed and (twins := why_twins(observation.tasks)):
         yield fault(
-            TWINS, twins, "Set minimumHealthyPercent 0 and maximumPercent 100 in your code."
+            TWINS,
+            twins,
+            "Set minimumHealthyPercent to 0 and maximumPercent to 100 in your service definition.",
         )
     if record.unfit:
         yield fault("DeploymentRefused", record.unfit)
     if record.repeats:
-        yield fault(HELD, f"its version was rolled back {record.repeats} times, so it gets no node")
+        yield fault(
+            HELD,
+            f"this version was already rolled back {record.repeats} times, so the guard will not "
+            "deploy it to any node",
+        )
     is_elsewhere = record.failed_in and record.own_targets.keys().isdisjoint(record.failed_in)
     if is_elsewhere and poll.waited >= LAG_SECONDS and memory.down_since is None:
         where = and_list(record.failed_in)
         yield fault(
-            HELD, f"its version has failed or was stopped in {where}, so it gets no other service"
+            HELD,
+            f"this version failed or was stopped in {where}, so the guard will not deploy it to "
+            "other services",
         )
     if limits.managed:
         yield from _faults_of_lost_data(memory, facts)
@@ -379,7 +387,7 @@ def _faults_of_version(
     judged = record.targets if record.rolls_back else record.judged_targets(observation.services)
     for service in select(observation.services, judged):
         if why := service.why_failed(judged[service.name].id):
-            cause = f"ECS gave up the deployment of {service.name}: {why}"
+            cause = f"ECS marked the deployment of {service.name} as failed: {why}"
             yield fault("RolloutFailed", cause, "If the image is the cause, fix it.")
     if lasting:
         yield fault("ClusterUnsupported", " ".join(facts.observation.unsupported))
@@ -407,30 +415,34 @@ def _faults_of_new_nodes(
         if failure.task in memory.voted or failure.task in _dead_voters(observation):
             code = "" if failure.exit_code is None else f", exit code {failure.exit_code}"
             where = (
-                f" of {service_of_task[failure.task]}" if failure.task in service_of_task else ""
+                f" in {service_of_task[failure.task]}" if failure.task in service_of_task else ""
             )
-            after = "was ready" if facts.observation.declared else "had got its vote"
+            after = "became ready" if facts.observation.declared else "became a voter"
             cause = f"a new task{where} stopped after it {after}: {failure.reason}{code}"
             yield fault("VoterCrashed", cause, _READ_LOG)
     for node in new_nodes(observation, record, memory):
         trouble = memory.troubles.get(str(node.task))
         if trouble and trouble.seconds >= facts.policy.settle_deadline_seconds:
-            why = facts.health.complaints.get(node.address) or "does not follow a leader"
+            why = facts.health.complaints.get(node.address) or "is not following a leader"
             cause = f"the new {facts.observation.noun} {node.address} was unhealthy for"
-            yield fault("VoterUnhealthy", f"{cause} {trouble.seconds:.0f} s: it {why}", _READ_LOG)
+            yield fault(
+                "VoterUnhealthy", f"{cause} {trouble.seconds:.0f} s because it {why}", _READ_LOG
+            )
     if memory.bake and memory.bake.setbacks >= MOST_SETBACKS:
         baking = (node.address for node in observation.nodes_of([memory.bake.task]))
         address = next(baking, "")
         who = f"the new {facts.observation.noun} {address}" if address else "the first new voter"
-        cause = f"{who} was unhealthy, or lost the leadership, twice during its bake"
+        cause = f"{who} became unhealthy or lost leadership twice during the bake"
         yield fault("VoterUnhealthy", cause, _READ_LOG)
     earlier = memory.earlier_alarms
     if earlier is not None and (raised := {*_cluster_alarms(facts)} - {*earlier}):
-        cause = f"the cluster raised an alarm once the new version had joined: {min(raised)}"
+        cause = f"the cluster raised an alarm after the new version joined: {min(raised)}"
         yield fault("ClusterInDanger", cause, "Deploy again when `quorumshift verify` passes.")
     if len(memory.elections) >= MOST_ELECTIONS:
         seconds = observation.at - memory.elections[0]
-        cause = f"the new version has joined, and there were {MOST_ELECTIONS} elections in"
+        cause = (
+            f"after the new version joined, the cluster had {MOST_ELECTIONS} leader elections in"
+        )
         yield fault("ClusterInDanger", f"{cause} {seconds:.0f} s", _READ_LOG)
 
 
@@ -450,7 +462,7 @@ def _faults_of_copies(
     for node in new:
         if node.report and node.report.no_room and not memory.earlier_alarms:
             cause = f"the new node {node.address} {node.report.no_room}"
-            yield fault("CopyNotWhole", cause, "Give the new version more room.")
+            yield fault("CopyNotWhole", cause, "Give the new version more storage.")
     comparison = current(memory.copies, observation.facts)
     if not (memory.copies and comparison and comparison.odd) or Rule.COPIES_DIFFER in record.skips:
         return
@@ -471,8 +483,10 @@ def _faults_of_lost_data(memory: Memory, facts: Facts) -> Iterator[DeploymentAss
     for node in facts.observation.voters:
         names = memory.sole_copies.get(str(node.raft_id))
         if names and not (node.task or node.report):
-            cause = f"the task of {node.address} stopped with the only copy of {comma_list(names)}"
-            yield fault("DataLost", cause, "Restore that from a backup, with more replicas.")
+            cause = f"{node.address} stopped while holding the only copy of {comma_list(names)}"
+            yield fault(
+                "DataLost", cause, "Restore the data from a backup and increase its replica count."
+            )
 
 
 def _fault_if_late(
@@ -488,12 +502,13 @@ def _fault_if_late(
         facts = observation.facts
         none_answers = not observation.responding
         if none_answers and limits.managed and facts.capabilities.automatic_promotion:
-            why = "a rollback would stop new tasks that may vote"
-            return fault(HELD, f"no node answers, and {why}: {waits_for}")
+            why = "a rollback would stop new tasks that may already be voters"
+            return fault(HELD, f"no node is responding, and {why}: {waits_for}")
         return fault(
             "NodeNotReplaced",
-            f"no node was replaced for {limits.node_seconds // 60} minutes: {waits_for}",
-            "Read the new task's log. If it only needs more time, raise node_minutes.",
+            f"node replacement timed out after {limits.node_seconds // 60} minutes: {waits_for}",
+            "Check the new task's logs. If it just needs more time, increase "
+            "deployment.node_minutes.",
         )
     return None
 
@@ -543,9 +558,13 @@ def _fault_if_past_deadline(
         return None
     waits_for = row_of(poll.rule).at_deadline or poll.waits_for
     waits_for = waits_for.rstrip(". ")
-    cause = f"the deployment was still running after {poll.deadline // 60} minutes: {waits_for}"
+    cause = f"the deployment timed out after {poll.deadline // 60} minutes: {waits_for}"
     error = FROZEN if is_frozen(observation, record) and not record.rolls_back else OVERDUE
-    return fault(error, cause, "If it only needs more time, raise deadline_minutes.")
+    return fault(
+        error,
+        cause,
+        "If the deployment just needs more time, increase deployment.deadline_minutes.",
+    )
 
 
 def why_held_version_fails(observation: Observation, record: Record, limits: Limits) -> str:
@@ -565,14 +584,14 @@ def why_held_version_fails(observation: Observation, record: Record, limits: Lim
         if task.failure and counts_against(task.failure, record)
     ]
     if len(failures) >= failure_limit(cluster.desired):
-        return f"{len(failures)} new tasks stopped; the last one: {failures[-1].reason}"
+        return f"{len(failures)} new tasks stopped (latest reason: {failures[-1].reason})"
     for node in cluster.nodes if observation.facts.health.healthy else ():
         task = tasks.get(str(node.task))
         is_due = (
             task and not limits.managed and observation.at - task.created >= limits.node_seconds
         )
         if task and not node.report and (is_ours(node, observation.at) or (is_due and node.ready)):
-            return f"a new {cluster.noun} does not answer"
+            return f"a new {cluster.noun} is not responding"
     return ""
 
 
@@ -613,7 +632,7 @@ def why_locks_run_out(observation: Observation) -> str:
         return ""
     hours = min(seconds_left.values()) / 3600
     return (
-        f"ECS does not renew the lock of {comma_list(short)}, and will stop that voter in "
+        f"ECS is not renewing the lock on {comma_list(short)} and will stop that voter in "
         f"{hours:.1f} hours"
     )
 

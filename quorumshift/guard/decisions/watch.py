@@ -59,7 +59,7 @@ def observed(watch: Watch, facts: Facts, services: Services) -> Watch | None:
     voters = [(name, task) for name, task in current if task.arn in watched]
     for name, task in voters:
         if task.failure:
-            return replace(watch, failure=f"a task of {name} stopped: {task.failure.reason}")
+            return replace(watch, failure=f"a task in {name} stopped: {task.failure.reason}")
     if not any(node.report for node in cluster.nodes):  # the fault may be that of our network
         return watch
     unwell = {task.arn: name for name, task in voters if task.wanted and task.arn not in healthy}
@@ -68,7 +68,7 @@ def observed(watch: Watch, facts: Facts, services: Services) -> Watch | None:
         lasting = [node for node in lasting if not node.report]  # the others may only miss that one
     if lasting and cluster.at - watch.unwell_at >= PAUSE_SECONDS / 2:
         node = min(lasting, key=lambda node: (node.report is not None, node.address))
-        why = facts.health.complaints.get(node.address) or "does not follow a leader"
+        why = facts.health.complaints.get(node.address) or "is not following a leader"
         name = unwell[str(node.task)] if len(services) > 1 else node.address
         return replace(watch, failure=f"{name} {why}")
     since = watch.unwell_at if lasting or not unwell else cluster.at

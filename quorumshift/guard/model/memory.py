@@ -219,7 +219,7 @@ class NodeByNodeObservation(DeploymentObservation):
     def special_ending(self) -> DeploymentAssessment | None:
         if self.deployment.replaced_by:
             cause = f"a later deployment superseded this one ({where_it_is(self)})"
-            advice = "Run `quorumshift status` to see how far that one is."
+            advice = "Run `quorumshift status` to see the newer deployment's progress."
             return DeploymentAssessment(DeploymentDecision.FAILED, REPLACED, cause, advice)
         # ECS shows the rollback of `quorumshift stop` before the table shows who asked for it.
         if self.deployment.ended_by is EndedBy.ENGINE and find_stop(self.checks):

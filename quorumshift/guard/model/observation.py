@@ -11,7 +11,7 @@ from quorumshift.domain.deployment.progress import Alarm, HookResult
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.handover.locks import is_ours
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.text import and_list
+from quorumshift.domain.text import and_list, as_sentence
 from quorumshift.guard.model.events import Situation
 from quorumshift.guard.model.record import Record
 from quorumshift.guard.model.services import RanTask, Services, ServiceState, ServiceTasks
@@ -171,16 +171,16 @@ class Observation:
 
 
 def health_text(facts: Facts, services: Sequence[ServiceTasks]) -> str:
-    """Say how many voters are healthy, how many more may fail, and which nodes are down."""
+    """Say how many voters are healthy, how many are required, and which nodes are down."""
     cluster = facts.observation
     healthy = facts.health.healthy
     if not facts.known or cluster.unsupported:
-        return facts.verdict.sentence
+        return " ".join(map(as_sentence, facts.verdict.reasons))
     if cluster.declared:
         return readiness_text(cluster, facts.health)
-    spare = len(healthy) - quorum(len(cluster.voters))
+    required = quorum(len(cluster.voters))
     total = max(len(cluster.voters), cluster.desired_voters)
-    text = f"{len(healthy)} of {total} voters are healthy: tolerance is {max(0, spare)}."
+    text = f"{len(healthy)} of {total} voters healthy ({required} required)."
     down = [f"{address} {why}" for address, why in sorted(facts.health.complaints.items())]
     if len(services) > 1:
         up = {node.task for node in healthy}
@@ -195,4 +195,4 @@ def _complaint(service: ServiceTasks, facts: Facts) -> str:
         return f"{service.name} is down"
     node = next((node for node in facts.observation.nodes if node.task == min(service.tasks)), None)
     address = f" ({node.address})" if node else ""
-    return f"{service.name}{address} is {'not healthy' if node and node.report else 'unreachable'}"
+    return f"{service.name}{address} is {'unhealthy' if node and node.report else 'unreachable'}"

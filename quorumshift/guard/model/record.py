@@ -254,11 +254,14 @@ class Record(KeepsUnknownKeys):
         """Return how its hold ends. ``twins``: nodes run twice."""
         one_way = bool(self.converted)
         if self.has_nothing_to_undo and not twins:
-            return f"{LOOK_OUTSIDE}. Then deploy a fix in your usual way"
+            return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool"
         if self.overdue and not (twins or one_way or self.restores):
-            return "run `quorumshift resume` to go on, or `quorumshift stop` to roll it back"
+            return "run `quorumshift resume` to continue, or `quorumshift stop` to roll back"
         if self.restores and not (twins or self.frozen or one_way or self.image_gone):
-            return "deploy a good version in your usual way, or run `quorumshift resume` to go on"
+            return (
+                "deploy a good version with your usual tool, or run `quorumshift resume` to "
+                "continue"
+            )
         return ways_out(self.frozen, twins=twins, one_way=one_way, gone=self.image_gone)
 
     def way_out(self, *, twins: bool = False) -> str:

@@ -88,8 +88,8 @@ class ServiceState:
             if described.get("status") == "PRIMARY":
                 return _target(described)
         raise MissingResource(
-            f"the service {self.name} has no primary deployment: it is not up yet, or its "
-            "deployment controller is not ECS"
+            f"service {self.name} has no primary deployment. Either it is still being created, or "
+            "it doesn't use the ECS deployment controller"
         )
 
     @cached_property
@@ -357,19 +357,24 @@ def serving_revision(services: Services, healthy: Collection[str] | None) -> str
 
 
 def running_text(services: Services, healthy: Collection[str] | None) -> str:
-    """Say which versions are :func:`serving`. A revision that names a tag gets its digest."""
+    """Say which versions are :func:`serving`. A revision that names a tag gets its digest. If
+    several revisions all have the same digest, it is shown once, after the list."""
+    versions = serving(services, healthy)
+    digests = {version.images[0].digest if version.images else "" for version in versions}
+    tagged = {version.revision for version in versions if version.digest_of_tag}
+    shared = f" at {min(digests)[:19]}" if len(digests) == 1 < len(tagged) else ""
 
     def name(version: Version) -> str:
         """Return a version's name, with the digest of its tag."""
         revision = version.revision.rpartition("/")[2]
         digest = version.digest_of_tag
-        return f"{revision} at {digest[:19]}" if digest else revision
+        return f"{revision} at {digest[:19]}" if digest and not shared else revision
 
-    counts = sorted(Counter(map(name, serving(services, healthy))).items())
+    counts = sorted(Counter(map(name, versions)).items())
     counted = [
         f"{version} ({count} {'task' if count == 1 else 'tasks'})" for version, count in counts
     ]
-    return f"Now running: {and_list(counted)}" if counts else "No healthy task runs"
+    return f"Now running: {and_list(counted)}{shared}" if counts else "No healthy tasks are running"
 
 
 def copies_text(services: Services, copies: Collection[str]) -> str:
@@ -382,11 +387,11 @@ def copies_text(services: Services, copies: Collection[str]) -> str:
     if not ours:
         return ""
     pinned = any(service.version.is_pinned for service in ours)
-    why = "pins each image by its digest" if pinned else "replaces a deregistered one"
+    why = "pins each image by digest" if pinned else "replaces a deregistered revision"
     names = and_list([service.name for service in ours])
     return (
-        f"The guard has registered the revision of {names}. It is a "
-        f"copy of yours that {why}, so your tool may show a difference"
+        f"The guard registered a copy of your task definition for {names}. The copy {why}, so "
+        "your deployment tool may report drift"
     )
 
 
@@ -458,7 +463,8 @@ def why_twins(services: Sequence[ServiceTasks]) -> str:
     if not names or may_run_beside(services):
         return ""
     return (
-        f"ECS has started a twin beside the task of {', '.join(names)}, because maximumPercent is "
-        "over 100. Twins share one id, and may form a second, empty cluster, so going on would "
-        "lose the data. Only a rollback at 0/100 percent keeps them"
+        f"ECS started a second task with the same member ID in {', '.join(names)} because "
+        "maximumPercent is over 100. The duplicates could form a separate, empty cluster, so "
+        "continuing would lose data. To keep the data, roll back with minimumHealthyPercent 0 and "
+        "maximumPercent 100"
     )

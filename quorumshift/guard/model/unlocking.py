@@ -88,7 +88,7 @@ class Unlock(KeepsUnknownKeys):
         """Who has unlocked which nodes, for how long, and why."""
         until = f"{datetime.fromtimestamp(self.until, UTC):%Y-%m-%d %H:%M} UTC"
         why = self.reason and f": {self.reason.rstrip('. ')}"
-        return f"{self.by or 'Somebody'} has unlocked {self.nodes} until {until}{why}."
+        return f"{self.by or 'Someone'} unlocked {self.nodes} until {until}{why}."
 
     @property
     def _who(self) -> str:

@@ -56,7 +56,9 @@ from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.record import Record
 from quorumshift.guard.model.services import Services, copies_text, running_text
 from quorumshift.guard.model.unlocking import Unlock
+from quorumshift.guard.views.version_names import version_names
 
+_STOPPING = Headline(Event.ROLLING_BACK, "stopping")
 _SUPERSEDED = Headline(Event.SUPERSEDED, "superseded")
 _OBSERVED = {
     True: Headline(Event.OBSERVED_OUTAGE, "observed a deployment that lost the quorum"),
@@ -64,6 +66,12 @@ _OBSERVED = {
     False: Headline(Event.OBSERVED, "observed a deployment"),
 }
 """The headline for each value of ``DeploymentSeen.lost_quorum``."""
+_RESOLVED = {
+    Event.FAILED_LATE: "every voter is healthy again",
+    Event.NODES_DUE: "no more nodes need to be replaced",
+    Event.NO_SNAPSHOT: "the daily snapshot is no longer overdue",
+}
+"""Wording for the body of a resolved notification, where it differs from the fixed subject."""
 _NAMES_FAILED_NODES = (Event.ROLLING_BACK, Event.ROLLED_BACK, Event.HELD)
 
 
@@ -82,7 +90,7 @@ class GuardMessages(Messages):
     service: GuardSender
     poll_class = NodeByNodeObservation
     how_to_check = "Check the nodes with `quorumshift status`."
-    after_rejection = "no further node gets it"
+    after_rejection = "no more nodes will get the new version"
 
     @staticmethod
     def after_approval(pause: Pause) -> str:
@@ -101,32 +109,37 @@ class GuardMessages(Messages):
         """Report why a deployment waits. ``pause``: the approval that it waits for."""
         commands: Iterable[Command] = (WATCH, STATUS)
         if pause:
-            commands = answers_to(deployment, pause, self.after_approval(pause), "end it")
+            commands = answers_to(
+                deployment, pause, self.after_approval(pause), "stop the deployment"
+            )
         about = DeployState(deployment=DeploymentRef(deployment))
         return self._compose(headline, about, f"Deployment {deployment}: {text}", commands)
 
     def unlocked(self, unlock: Unlock) -> Notification:
         """Report that the operator has overruled the guard."""
         text = (
-            f"{unlock.text} Until then ECS may stop those nodes at any time. The guard replaces no "
-            "other node, and rolls nothing back."
+            f"{unlock.text} While unlocked, these nodes can be stopped by ECS at any time, and "
+            "the guard will not replace other nodes or roll back."
         )
-        commands = (Command("quorumshift resume", "end that now"), STATUS)
+        commands = (Command("quorumshift resume", "lock the nodes again now"), STATUS)
         headline = Headline(Event.UNLOCKED, "nodes are unlocked")
         return self._compose(headline, DeployState(), text, commands)
 
     def snapshot_missing(self, cause: str) -> Notification:
         """Report that the daily snapshot has failed."""
         text = (
-            f"The daily snapshot has failed: {cause.rstrip('. ')}. It is tried again each hour, "
-            "and no earlier one expires meanwhile."
+            f"The daily snapshot failed: {cause.rstrip('. ')}. The guard will retry every hour "
+            "and keep all existing snapshots until it succeeds."
         )
         headline = Headline(Event.NO_SNAPSHOT, "the daily snapshot has failed")
         return self._compose(headline, DeployState(), text, (STATUS,))
 
     def relocked(self, unlock: Unlock) -> Notification:
         """Report that an unlock has ended."""
-        text = f"This has ended, and each voter that answers gets its lock again: {unlock.text}"
+        text = (
+            "The unlock has ended, and the guard is locking all reachable voters again. "
+            f"Previously, {unlock.text}"
+        )
         headline = Headline(Event.UNLOCKED, "the guard is back", resolved=True)
         return self._compose(headline, DeployState(), text, (STATUS,))
 
@@ -145,7 +158,10 @@ class GuardMessages(Messages):
         if self.service.only_observes:
             title = action.kind.all_clear_if_observing or title
         since = datetime.fromtimestamp(action.since, UTC)
-        text = f"What was reported at {since:%Y-%m-%d %H:%M} UTC is over: {title}."
+        text = (
+            f"The alert from {since:%Y-%m-%d %H:%M} UTC is resolved: "
+            f"{_RESOLVED.get(action.kind.event, title)}."
+        )
         text += f" Next: {action.advice}." if action.advice else ""
         headline = Headline(action.kind.event, title, resolved=True)
         return self._compose(headline, DeployState(), text, (STATUS,))
@@ -173,15 +189,15 @@ class GuardMessages(Messages):
     def _what_follows(self, state: DeployState, *, replaced: bool) -> tuple[Headline, str]:
         """Return the headline and the text for a deployment that is being stopped."""
         if replaced:
-            return _SUPERSEDED, "Nothing is rolled back, and the votes stay locked"
+            return _SUPERSEDED, "Nothing will be rolled back, and the voters remain locked"
         if state.stop and state.stop.nothing_to_undo:
-            return Headline(Event.ROLLING_BACK, "stopping"), (
-                f"Deployment {state.deployment.id} is being stopped, and the old tasks stay: "
-                f"{NOTHING_TO_UNDO}"
+            return _STOPPING, (
+                f"Deployment {state.deployment.id} is stopping, and the old tasks will keep "
+                f"running: {NOTHING_TO_UNDO}"
             )
         return Headline(Event.ROLLING_BACK, "rolling back"), (
-            f"Deployment {state.deployment.id} is being rolled back: the revision from before "
-            "returns, one node at a time"
+            f"Deployment {state.deployment.id} is rolling back to the previous revision, one node "
+            "at a time"
         )
 
     def _what_is_left(
@@ -195,16 +211,19 @@ class GuardMessages(Messages):
 
     def _result(self, state: DeployState, expected: str) -> str:
         """Say what runs now, and which services a tool has left out."""
-        now = f"{state.outcome.serving or 'The tasks were not listed'}. The votes stay locked."
+        now = (
+            f"{state.outcome.serving or 'Could not list the running tasks'}. The voters remain "
+            "locked."
+        )
         if names := state.outcome.left_out:
             now += (
-                f" Your tool has not updated {and_list(names)} so far, and the guard does not. If "
-                "that is not on purpose, deploy again."
+                f" Your deployment tool has not updated {and_list(names)} yet, and the guard will "
+                "not do it for you. If that is not intended, deploy again."
             )
         return now
 
     def _superseded(self, state: DeployState, another: str) -> str:
-        return f"A later deployment has the nodes now. {self._result(state, '')}"
+        return f"A later deployment has taken over. {self._result(state, '')}"
 
     def _with_earlier_cause(self, failure: Failure, state: DeployState) -> str:
         if state.observation.meaning.cause in failure.cause:
@@ -220,7 +239,11 @@ class GuardMessages(Messages):
         error: str = "",
     ) -> Notification:
         """Build a notification, with the nodes' names."""
-        text = f"{headline.title.capitalize()} ({error}): {text}" if error else text
+        lead = ""
+        if error and headline != _STOPPING:
+            lead = notice.rollback_lead(headline, state, version_names(state), error)
+        if error and not lead:
+            text = f"{headline.title.capitalize()} ({error}): {text}"
         sender = self.service.seeing(*_last_verdict(state.data))
         sender = replace(sender, names=sender.names or _polled_names(state.data))
         failed = _failed_nodes(state.data)
@@ -228,7 +251,9 @@ class GuardMessages(Messages):
             headline = replace(headline, title=f"{headline.title}: {and_list(failed)} failed")
         if state.observation.checks is not None:
             state = replace(state, verification=None)  # nodes have stopped since it was made
-        return compose(sender, headline, state, text, commands, error, without=("traffic",))
+        return compose(
+            sender, headline, state, text, commands, error, without=("traffic",), lead=lead
+        )
 
 
 def word(action: Notify, settings: Settings, observation: Observation | None) -> Notification:
@@ -263,7 +288,7 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
             return messages.snapshot_missing(cause)
         case NodesDue(text):
             return notice.nodes_due(sender, text)
-    raise TypeError(f"there is no message {type(action).__name__}")
+    raise TypeError(f"unknown notification type: {type(action).__name__}")
 
 
 def left_text(left: Left, record: Record | None) -> str:
@@ -271,11 +296,13 @@ def left_text(left: Left, record: Record | None) -> str:
     if left is Left.UNTOUCHED:
         return "Nothing was touched"
     if left is Left.HELD:
-        return "It is held: no further node is replaced, and the votes stay locked"
+        return (
+            "The deployment is held, so no more nodes will be replaced and the voters remain locked"
+        )
     if left is Left.LOCKED or record is None:
-        return "The votes stay locked"
+        return "The voters remain locked"
     if left is Left.ROLLING_BACK:
-        return f"Deployment {record.id} is being rolled back; another execution follows that"
+        return f"Deployment {record.id} is rolling back, tracked by another execution"
     return f"Deployment {record.id} has ended ({record.deployment().progress.value})"
 
 
@@ -313,12 +340,12 @@ def _left_alone_text(state: DeployState, services: Services) -> str:
     names = [service.name for service in services if deployed and service.name not in deployed]
     if not names:
         return ""
-    return f"This rollback did not change {and_list(names)}, because the last deployment didn't"
+    return f"This rollback skipped {and_list(names)}, which the last deployment did not change"
 
 
 def _not_restored_text(record: Record) -> str:
     """List the service settings that a rollback had to leave as they were."""
-    settings = [f"{and_list(names)} of {service}" for service, names in record.not_restored.items()]
+    settings = [f"{and_list(names)} in {service}" for service, names in record.not_restored.items()]
     if not settings:
         return ""
     return (
@@ -352,27 +379,32 @@ def _what_has_started(state: DeployState) -> str:
     """Say what a deployment is going to do, and what happens if it fails."""
     deployment = state.deployment
     request = state.known_request
-    how = "follows what ECS is deploying" if request and request.follow else "has started"
+    how = "is tracking an ECS rollout" if request and request.follow else "has started"
     if deployment.restores:
-        how = "brings back the revisions from before an unfinished deployment"
+        how = "is rolling back an unfinished deployment"
     where = f" in {and_list(deployment.services)}" if deployment.services else ""
     bakes = ""
     if deployment.bake_seconds:
-        bakes = f" The first one must serve for {deployment.bake_seconds} s before the next begins."
-    then = "held, with all votes locked" if deployment.held_if_bad else "rolled back"
+        bakes = (
+            f" The first new node must stay healthy for {deployment.bake_seconds} s before the "
+            "next is replaced."
+        )
+    then = "held with all voters locked" if deployment.held_if_bad else "rolled back"
     if request and request.restart:
-        then = "stopped, and the old tasks stay"
+        then = "stopped and the old tasks will keep running"
     text = (
-        f"Deployment {deployment.id} {how}{where}. One node at a time is replaced, when the "
-        f"cluster can spare it.{bakes} If that fails, the "
-        f"deployment is {then}."
+        f"Deployment {deployment.id} {how}{where}. The guard will replace one node at a time, "
+        f"when it is safe to do so.{bakes} If a replacement fails, the deployment will be {then}."
     )
     if deployment.paused_by:
         text += (
-            f" This change is still paused by {deployment.paused_by}, so no node is replaced until "
-            "you run `quorumshift resume`."
+            f" This deployment is still paused by {deployment.paused_by}, so no node will be "
+            "replaced until you run `quorumshift resume`."
         )
-    final = " Once the last old voter has left, it cannot be undone."
+    final = " You cannot roll back after the last old voter has left the cluster."
     if deployment.converts:
-        return f"{text} It goes one way: once a new node has started, it is held instead."
+        return (
+            f"{text} This change is irreversible, so once a new node has started, a failed "
+            "deployment will be held instead."
+        )
     return text + final if state.irreversible else text

@@ -423,7 +423,8 @@ class RollingWatcher(Watcher):
         reverted = service.unread and self.world.deeds.reverted
         last = self.world.aws.messages[-1:] if fails or reverted else ()
         return any(
-            re.search(r"voters\s+are\s+healthy|nodes\s+are\s+ready", text) for _, _, text in last
+            re.search(r"voters\s+(are\s+healthy|healthy\s+\()|nodes\s+are\s+ready", text)
+            for _, _, text in last
         )
 
     def _executes(self) -> bool:

@@ -129,8 +129,9 @@ class Operator:
         began, first = world.hub.now, len(world.calls.made)
         code, out, err = self._terminal.typed(line)
         struck = any(call.fault for call in world.calls.made[first:]) or self._was_out(began)
-        overtaken = "is under way" in err and len(world.service.made) > self._deployments
-        overtaken |= "there is no node" in err and began - world.service.turned_at < _SHOWS_SECONDS
+        overtaken = "is in progress" in err and len(world.service.made) > self._deployments
+        is_unknown = bool(re.search(r"unknown node |node \S+ not found", err))
+        overtaken |= is_unknown and began - world.service.turned_at < _SHOWS_SECONDS
         if code and not (struck or overtaken):
             world.watcher.say("refused", f"`{line}` has ended with {code}: {err[-400:]}")
         return None if code else out

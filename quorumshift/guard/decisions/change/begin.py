@@ -68,11 +68,11 @@ def _why_refused(last: Record | None, event: Requested, situation: Situation) ->
     deploying = unsettled(situation.services)
     held = last if last and last.holds(situation.services) else None
     takes_over = request.follow or (not request.restart and (held or request.when_busy == REPLACE))
-    advice = "Wait until it has ended, or stop it, then deploy again"
+    advice = "Wait for it to finish or stop it, then deploy again"
     if last and last.is_open:
-        return f"deployment {last.id} is under way. {advice}"
+        return f"deployment {last.id} is in progress. {advice}"
     if deploying and not takes_over:
-        return f"ECS is deploying {and_list(sorted(deploying))}. {advice}"
+        return f"ECS is already deploying {and_list(sorted(deploying))}. {advice}"
     if held and held.converted and (request.as_served or request.task_definition == PREVIOUS):
         return f"{why_no_way_back(held, situation)}. Next: {held.ways_out()}"
     return ""

@@ -97,8 +97,8 @@ def _after_target_replaced(
     is_reverted = was_new and record.is_back(service) and not record.only_restarts
     if not (is_reverted or _is_by_ecs(record, service, target)):
         return superseded(record, service.primary.name)
-    cause = service.why_failed(target.id) or "by ECS or its owner"
-    why = f"the service {service.name} was rolled back: {cause}"
+    cause = service.why_failed(target.id) or "requested by ECS or a user"
+    why = f"service {service.name} was rolled back: {cause}"
     return rolling_back(replace(record, ended_by=EndedBy.ENGINE, message=why), services)
 
 

@@ -43,7 +43,7 @@ def reopen(state: State, last: Record) -> State:
     failed = None
     if state.watch and state.watch.no_way_back and not last.only_restarts:
         since = last.unproven_since or 0.0
-        failed = replace(state.watch, failure="a voter has failed", since=since, no_way_back=False)
+        failed = replace(state.watch, failure="a voter failed", since=since, no_way_back=False)
     return replace(state, good={**state.good, **last.versions}, earlier=earlier, watch=failed)
 
 

@@ -54,9 +54,9 @@ def why_no_way_back(record: Record, situation: Situation) -> str:
     if converted := converted_service(record, situation):
         store = "database" if _rule(situation).external_data else "volume"
         return (
-            f"the new version has opened the {store} of {converted}, and the old one must not run "
-            "on it again"
+            f"the new version has already opened the {store} used by {converted}, so it is unsafe "
+            "to run the old version"
         )
     if record.is_final(situation.services):
-        return "it is irreversible, and the last old node has left"
+        return "the change is irreversible and the last old node has left the cluster"
     return situation.image_gone

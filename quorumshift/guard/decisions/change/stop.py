@@ -71,7 +71,7 @@ def on_stuck(state: State, record: Record, event: Stuck, situation: Situation) -
 def _with_good_version_failing(state: State, record: Record, situation: Situation) -> State:
     """Record that new tasks fail on the good version too."""
     new_watch = watch.begun(record, situation.services, situation.now, no_way_back=True)
-    failed = replace(new_watch, failure=record.message or "a new task has failed")
+    failed = replace(new_watch, failure=record.message or "a new task failed")
     return state if state.has_failed_late else replace(state, watch=failed)
 
 
@@ -116,7 +116,7 @@ def on_stopped(state: State, record: Record, event: Stopped, situation: Situatio
     """Roll back at the operator's request, or refuse if that's impossible."""
     if (why := why_no_way_back(record, situation)) and not event.preempted:
         return Outcome(state, refusal=why)
-    record = replace(record, ended_by=EndedBy.REQUEST, message="it was stopped")
+    record = replace(record, ended_by=EndedBy.REQUEST, message="a stop was requested")
     return roll_back_or_hold(state, record, situation)
 
 
@@ -140,7 +140,7 @@ def roll_back_or_hold(state: State, record: Record, situation: Situation) -> Out
 
 
 def _hold_instead(state: State, record: Record, situation: Situation, reason: str) -> Outcome:
-    why = f"{record.message.rstrip('. ')}. It is not rolled back, because {reason}"
+    why = f"{record.message.rstrip('. ')}. The deployment was not rolled back because {reason}"
     return with_record(state, held(record, situation, why))
 
 

@@ -47,7 +47,7 @@ from quorumshift.guard.model.services import Services, unsettled, versions_of
 from quorumshift.guard.model.state import State, Watch
 from quorumshift.guard.model.versions import differ
 
-ORPHANED = "its execution has ended before it"
+ORPHANED = "its Step Functions execution ended unexpectedly"
 
 
 def advance(state: State, event: Event, situation: Situation) -> Outcome:
@@ -103,7 +103,7 @@ def _on_deployment_event(
         case Paused() | Skipping() | SnapshotTried():
             record = _with_gates(record, event)
         case SnapshotOutdated() if record.status is Status.RUNNING:
-            why = "the last one is from before the wait"
+            why = "the previous snapshot became outdated while the deployment was waiting"
             record = replace(record, lacks_snapshot=why, snapshot_is_old=True)
         case Straggling() if record.status is Status.ROLLING_BACK:
             if not state.unlocked(situation.now):

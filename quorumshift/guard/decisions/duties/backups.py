@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from quorumshift.domain.recovery.retention import DAILY, DAY_SECONDS
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.backups import OVERDUE, has_ended
+from quorumshift.guard.decisions.backups import has_ended, why_overdue
 from quorumshift.guard.model.actions import Append, Rewrite
 from quorumshift.guard.model.journals import Identity, Journal, Told
 from quorumshift.guard.model.knowledge import Knowledge
@@ -45,4 +45,4 @@ def report_missing(known: Knowledge) -> Plan | None:
     if not reminders.due(told, [DAILY], known.now):
         return None
     reported = Rewrite(Journal.NO_BACKUP, reminders.after_telling(told, [DAILY], known.now))
-    return Plan(known, [SnapshotMissing(known.backup.error or OVERDUE), reported])
+    return Plan(known, [SnapshotMissing(why_overdue(known.backup)), reported])

@@ -148,7 +148,7 @@ def check_new_node(known: Knowledge) -> Plan | None:
         return None
     poll = known.poll
     label = poll.labels[node.address]
-    joined = "is ready" if known.observation.facts.observation.declared else "has got its vote"
+    joined = "is ready" if known.observation.facts.observation.declared else "is now a voter"
     task = label.node if label.node == label.task else f"{label.node}/{label.task}"
     passed = HookResult(task, True, f"{label.node} {joined}.")
     memory = replace(poll.memory, checked=(*poll.memory.checked, str(node.task)))
@@ -160,7 +160,11 @@ def check_new_node(known: Knowledge) -> Plan | None:
         known,
         [
             CheckNode(
-                node.address, record.deployment(), passed, node=label.node, why=f"It {joined}."
+                node.address,
+                record.deployment(),
+                passed,
+                node=label.node,
+                why=f"The node {joined}.",
             )
         ],
     )

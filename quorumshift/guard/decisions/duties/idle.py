@@ -194,7 +194,7 @@ def start_repair_or_watch(known: Knowledge) -> Plan | None:
         or known.running_repair.running
     ):
         return None
-    why = "A deployment has just ended."
+    why = "A deployment just finished."
     return Plan(known, [StartExecution(Machine.REPAIR, known.last_repair.name, WATCH, why=why)])
 
 
@@ -268,7 +268,10 @@ def _restart_hung_node(known: Knowledge, last: LastExecution) -> StartExecution 
         return None
     task = str(nodes[0].task)
     service = next(service.name for service in observation.tasks if task in service.tasks)
-    why = f"A node of {service} hangs, and holds up those that AWS is going to stop."
+    why = (
+        f"An unresponsive node in {service} is blocking the replacement of nodes that AWS will "
+        "stop."
+    )
     request = {"description": why, "initiator": "AWS", RESTART: service, DUE: {task: Due.UNHEALTHY}}
     return StartExecution(Machine.DEPLOY, last.name, DUE, request, why=why)
 
@@ -300,7 +303,7 @@ def finish_replacement(known: Knowledge) -> Plan | None:
     progress = progress_of(cluster.replacement, cluster, known.policy)
     if progress is ReplacementProgress.MOVING:
         return None
-    why = "The node has left."
+    why = "The node has left the cluster."
     if progress is ReplacementProgress.LATE:
         why = notice.replacement_given_up(cluster)
         known = known.with_news(why)

@@ -69,9 +69,9 @@ def start_observing(known: Knowledge) -> Plan | None:
         return replace(_storing(known, seen), then=Then.SAME_DUTY)
     condition = tallies.sample_of(known.observation, known.limits).condition
     if tallies.tally_after(seen, known.observation, known.limits):
-        why = "ECS deploys."
+        why = "An ECS deployment is in progress."
     elif _needs_message(seen, condition, known.now):
-        why = "The cluster's health may need a message."
+        why = "Checking whether to send a cluster health notification."
     else:
         return None
     return Plan(known, [StartExecution(Machine.REPAIR, known.last_repair.name, "observe", why=why)])
@@ -90,7 +90,10 @@ def report_due_nodes(known: Knowledge) -> Plan | None:
     plan, _ = known.maintenance
     if not plan.nodes:
         return None
-    why = "This guard replaces nothing, so restart them yourself in time, one after the other."
+    why = (
+        "The guard is in observe-only mode, so restart these nodes yourself, one at a time, "
+        "before AWS stops them."
+    )
     plan = replace(plan, rule=Rule.DISABLED, why=why)
     message = NodesDue(f"{due_text(plan.nodes)} {why}", once=plan.cause_to_report())
     return Plan(known, [message, Append(Journal.DUE, plan)])

@@ -142,7 +142,7 @@ def report_gaps(known: Knowledge) -> Plan:
     gaps = [gap for gap in gaps_of(observation, known.limits) if gap.code in codes]
     gaps += gaps_of_hold(observation, known.limits)
     if known.notes.failed:
-        cause = f"A step of the guard has failed: {known.notes.failed[0].rstrip('. ')}"
+        cause = f"A guard action failed: {known.notes.failed[0].rstrip('. ')}"
         expiry = first_expiry(observation.facts.observation)
         gaps.append(Gap("lock-failed", cause, "run `quorumshift doctor`", expiry))
     actions, covered = _messages_about_quorum(known, first, gaps)
@@ -205,7 +205,7 @@ def report_health(known: Knowledge) -> Plan | None:
         return Plan(known, changed)
     text = " ".join((observation.health, *alarms(cluster)))
     if failing:
-        text = f"The tasks of {and_list(failing)} keep failing. Just now {text}"
+        text = f"Tasks keep failing in {and_list(failing)}. {text}"
     reported = Reported(healthy, count, observation.at, last.times + 1 if count == last.told else 1)
     can_wait = (observation.tolerance or 0) > len(healthy) - steady and not alarms(cluster)
     message = HealthChanged(text, what_to_do(observation, known.limits), is_well, can_wait=can_wait)

@@ -20,7 +20,7 @@ from quorumshift.guard.model.knowledge import Knowledge
 from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.plan import Plan, Then
 
-_LOCK_IS_OLD = "The lock has run for a while."
+_LOCK_IS_OLD = "The lock is due for renewal."
 
 
 def step_action(step: Step, known: Knowledge) -> TakeStep:

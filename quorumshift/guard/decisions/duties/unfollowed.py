@@ -122,9 +122,9 @@ def report_end_of_hold(known: Knowledge) -> Plan | None:
         return Plan(_with_hold_rolled_back(known, record, why))
     if applied.withdrawn:
         text = (
-            f"Deployment {record.id} is still held, and is withdrawn from "
-            f"{and_list(applied.withdrawn)}: {why}. Their tasks stay. When it goes on, they get "
-            "it again."
+            f"Deployment {record.id} is still held, and was withdrawn from "
+            f"{and_list(applied.withdrawn)} because {why}. The existing tasks keep running, and "
+            "will be updated when the deployment resumes."
         )
         return Plan(known.with_news(text))
     is_condemned = record.status is Status.HELD and record.ended_by is not before.ended_by
@@ -134,7 +134,9 @@ def report_end_of_hold(known: Knowledge) -> Plan | None:
 def _with_hold_rolled_back(known: Knowledge, record: Record, why: str) -> Knowledge:
     """Note that the hold needs an execution for its rollback, and say so."""
     known = known.with_notes(replace(known.notes, hold_goes_back=True))
-    return known.with_news(f"Deployment {record.id} was held, and is rolled back now: {why}.")
+    return known.with_news(
+        f"Deployment {record.id} was held, and is now rolling back because {why}."
+    )
 
 
 def _held_text(record: Record) -> str:
@@ -180,7 +182,9 @@ def report_orphan(known: Knowledge) -> Plan | None:
     if record.status is Status.HELD:
         known = known.with_news(_held_text(record))
     if record.status is Status.ROLLING_BACK:
-        known = known.with_news(f"Deployment {record.id} is rolled back: {transitions.ORPHANED}.")
+        known = known.with_news(
+            f"Deployment {record.id} is rolling back because {transitions.ORPHANED}."
+        )
     return Plan(known)
 
 
@@ -200,7 +204,7 @@ def start_following(known: Knowledge) -> Plan | None:
     changed = known.state.changed(services)
     if not changed or (_has_followed(last, record, services) and not may_repeat):
         return None
-    why = f"ECS deploys {and_list([*changed])}."
+    why = f"ECS is deploying {and_list([*changed])}."
     return Plan(
         known, [StartExecution(Machine.DEPLOY, last.name, FOLLOW, _FOLLOW_REQUEST, why=why)]
     )

@@ -52,7 +52,7 @@ def ask_for_approval(known: Knowledge) -> Plan | None:
     """Store the question of an approval that is due, and send it."""
     if not (pause := known.decision.ask) or known.pause is not None:
         return None
-    text = f"It waits for your approval {place_of(pause)}."
+    text = f"Waiting for your approval {place_of(pause)}."
     question = HookResult(f"Pause {pause.name}", True, text, {pause.asks: ""})
     poll = replace(known.poll, checks=(*known.poll.checks, question))
     plan = _notify_once(
@@ -75,7 +75,7 @@ def warn_of_gate(known: Knowledge) -> Plan | None:
             known,
             FROZEN,
             Headline(Event.DELAYED, "paused"),
-            f"{known.observation.frozen}. It goes on afterwards.",
+            f"{known.observation.frozen}. The deployment will continue when the freeze ends.",
         )
     snapshot = known.invocation.snapshot
     is_first_try = (
@@ -104,9 +104,9 @@ def warn_of_tool_timeout(known: Knowledge) -> Plan | None:
     for tool, minutes in _WAITS:
         if expected >= minutes * 60 > taken and tool not in poll.memory.notified:
             text = (
-                f"If {tool} started it, {tool} may stop waiting in {minutes - taken / 60:.0f} "
-                f"minutes, and {nodes_are(poll.memory.left)} left. The cluster is guarded all "
-                "the same, also in a rollback."
+                f"If you deployed with {tool}, it may time out in {minutes - taken / 60:.0f} "
+                f"minutes, and {nodes_are(poll.memory.left)} still waiting to be replaced. The "
+                "guard will keep protecting the cluster, even during a rollback."
             )
             return replace(
                 _notify_once(known, tool, Headline(Event.DELAYED, "takes long"), text),
@@ -142,8 +142,12 @@ def warn_of_outage(known: Knowledge) -> Plan | None:
         key += " overdue"
     if key != known.notes.outage:  # one observation may have missed the replies
         return Plan(known.with_notes(replace(known.notes, outage=key)))
-    down = outage.text(observation.services) if outage else "No quorum answers."
-    text = f"{down} The rules release no node now. Next: {advice}."
+    down = (
+        outage.text(observation.services)
+        if outage
+        else "Too few voters are responding to form a quorum."
+    )
+    text = f"{down} The guard cannot safely unlock any node. Next: {advice}."
     if known.limits.managed:
         text += f" {_LAST_RESORT}"
     headline = Headline(Event.OUTAGE, "waits for nodes that are unreachable or not ready")
@@ -170,9 +174,9 @@ def warn_of_delay(known: Knowledge) -> Plan | None:
     is_slow = poll.at - (memory.awaited_since or poll.at) >= known.limits.node_seconds
     if memory.loading and is_loading(memory, poll.at) and is_slow:
         text = (
-            f"{memory.loading.address} is still loading after {minutes} minutes. Stopped, it "
-            "would only load again, so the deployment waits. If that is usual, raise "
-            "deployment.node_minutes."
+            f"{memory.loading.address} is still loading its data after {minutes} minutes. The "
+            "deployment will keep waiting, because a restart would start the load over. If this "
+            "is normal for your cluster, increase deployment.node_minutes."
         )
         return _notify_once(
             known, "loading", Headline(Event.WAITS, "waits for a node that loads"), text
@@ -180,10 +184,14 @@ def warn_of_delay(known: Knowledge) -> Plan | None:
     if memory.awaited_since or memory.down_since or poll.rule is Rule.SNAPSHOT:
         return None  # a verdict follows, or another message has said it
     title = "can spare no node" if awaits_spare(poll, known.observation) else "waits"
-    rule = f" under the rule {poll.rule}" if poll.rule else ""
-    advice = next_step(known.observation, known.limits) or "mend what it waits for"
+    rule = f" by the {poll.rule} rule" if poll.rule else ""
+    advice = (
+        next_step(known.observation, known.limits)
+        or "fix the problem that is blocking the deployment"
+    )
     text = (
-        f"{poll.waits_for.rstrip('. ')}. It has waited{rule} for {minutes} minutes. It goes on "
-        f"by itself, and is held at its deadline. Next: {advice}."
+        f"{poll.waits_for.rstrip('. ')}. The deployment has been blocked{rule} for {minutes} "
+        "minutes. It will continue automatically once unblocked, or be held if it times out. "
+        f"Next: {advice}."
     )
     return _notify_once(known, f"{title} {memory.left}", Headline(Event.WAITS, title), text)

@@ -1,0 +1,35 @@
+"""Notifications that are assembled from several parts read as whole sentences, without repeats."""
+
+import re
+
+import pytest
+
+from quorumshift.guard.decisions.gaps import gaps_of_hold
+from quorumshift.guard.model.services import running_text
+from tests.guard.situations import services
+from tests.guard.test_advice import HELD, ONE, STATIC, gaps, three
+from tests.pages.playground import playground
+
+
+def test_a_hold_reminder_has_one_sentence_for_each_reason():
+    cluster = {"unknown": ("no quorum confirmed the list", "The member list may be old.")}
+    found = gaps(lambda seen: gaps_of_hold(seen, STATIC), ONE, three(**HELD), cluster=cluster)
+    assert ". No quorum confirmed the list. The member list may be old" in found["held-r-1"].cause
+
+
+def test_revisions_that_share_an_image_show_its_digest_once():
+    assert running_text(services("good0 | pin1 | copy2"), None).count("sha256:") == 1
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("shape", ["static", "static,outside,tagged"])
+def test_a_rollback_notification_starts_with_both_images(shape, tmp_path):
+    with playground(shape, tmp_path, "bad:voter@0+60") as at:
+        at.somebody_deploys()
+        at.until_ended()
+        message = at.message("rolled back")
+    lead = re.match(r"Rolled back to (\S+): (\S+) failed on node-\d \(VoterCrashed\)\. ", message)
+    assert lead, message
+    assert [message.count(image) for image in lead.groups()] == [1, 1], message
+    digests = re.findall(r"sha256:\w{12}", message)
+    assert len(digests) == len(set(digests)), message
