@@ -31,13 +31,13 @@ def why_no_rehearsals() -> str:
     """Why ``rehearse`` cannot run here, and what to do; empty: it can."""
     if sys.platform != "linux":
         system = {"darwin": "macOS", "win32": "Windows"}.get(sys.platform, sys.platform)
-        return f"rehearsals need Linux, and this is {system}; use a virtual machine, or WSL 2"
+        return f"rehearsals require Linux. On {system}, use a virtual machine or WSL 2"
     if not all(map(find_spec, _OF_REHEARSALS)):
-        return f"rehearsals are not installed here; {how_to_add('rehearsal')}"
+        return f"the `rehearsal` extra is not installed; {how_to_add('rehearsal')}"
     if stale := _of_other_releases():
         return (
-            f"{and_list(stale)} of another release would be used in place of the copies inside "
-            f"quorumshift {VERSION}; run: pip uninstall {' '.join(_BUNDLED)}"
+            f"packages from another release ({and_list(stale)}) would override the ones bundled "
+            f"with quorumshift {VERSION}; run: pip uninstall {' '.join(_BUNDLED)}"
         )
     return ""
 
@@ -76,7 +76,9 @@ def run_module(command: str, module: str, *arguments: str) -> int:
     """Run a module of ``infra`` in its own process, because it starts Node. Returns its exit
     code."""
     if importlib.util.find_spec("aws_cdk") is None:
-        return say(command, f"the CDK is not installed here; {how_to_add('cdk')}", ExitCode.USAGE)
+        return say(
+            command, f"the `cdk` extra is not installed; {how_to_add('cdk')}", ExitCode.USAGE
+        )
     known = [str(bundle.root()), str(bundle.sources()), *filter(None, sys.path)]
     variables = {**os.environ, "PYTHONPATH": os.pathsep.join(dict.fromkeys(known))}
     # -P: many projects have a folder infra/ of their own.

@@ -24,12 +24,13 @@ def named(account: Account, name: str) -> Configuration:
         guard = read_guard(account.client("cloudformation"), name)
     if guard is None:
         raise InvalidRequest(
-            f"--guard: there is no guard {name!r} in {account.region}; run `quorumshift list`"
+            f"--guard: no guard named {name!r} in {account.region}. Run `quorumshift list` to see "
+            "the installed guards"
         )
     if not guard.stored:
         raise InvalidRequest(
-            f"--guard: the stack {Names(name).stack} does not keep its configuration; give its "
-            f"file with --config, or {UPGRADE}"
+            f"--guard: stack {Names(name).stack} has no stored configuration. Pass the "
+            f"configuration file with --config, or {UPGRADE}"
         )
     return _stored(guard)
 
@@ -49,8 +50,9 @@ def guard_of(account: Callable[[], Account], written: Configuration) -> Installe
         return guard
     if has_services(account().client("ecs"), guard):
         raise InvalidRequest(
-            f"the guard {names.root} is that of {guard.place}, and this file describes "
-            f"{names.cluster}/{','.join(written.ecs_services)}. Give it another service.name"
+            f"guard {names.root} already protects {guard.place}, but this configuration file "
+            f"describes {names.cluster}/{','.join(written.ecs_services)}. Choose a different "
+            "service.name"
         )
     return guard
 

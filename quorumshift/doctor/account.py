@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorumshift.doctor.checks import REDEPLOY, Checklist, Fact, PendingStacks, check, listed
+from quorumshift.doctor.checks import NOT_CREATED, Checklist, Fact, PendingStacks, check, listed
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.pasting import secret
@@ -94,7 +94,7 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     """Check the caller's identity, the CDK's bootstrap stack and GitHub's identity provider."""
     identity = facts[read_identity].value
     if identity is None:
-        fix = "log in (`aws sso login`), or give --profile and --region"
+        fix = "log in with `aws sso login`, or pass --profile and --region"
         checks.fail("who am I", facts[read_identity].unknown, fix)
         return
     checks.ok("who am I", f"{identity.arn} in account {identity.account}")
@@ -102,7 +102,9 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     fix = f"npx aws-cdk bootstrap aws://{identity.account}/{identity.region}"
     missing = "this account and region are not bootstrapped"
     tool = expected.engine.without_cdk
-    optional = f"{missing}: cdk deploy needs it, {tool} do not" if tool else ""
+    optional = (
+        (f"no CDK bootstrap stack, which `cdk deploy` needs but {tool} don't") if tool else ""
+    )
     version = checks.value(facts[read_bootstrap], "CDK bootstrap", missing, fix, optional)
     if version is not None:
         enough = version.isdigit() and int(version) >= LEAST_BOOTSTRAP
@@ -114,7 +116,7 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
             "https://token.actions.githubusercontent.com --client-id-list sts.amazonaws.com"
         )
         if checks.value(facts[read_github], name, "not registered with IAM", fix) is not None:
-            checks.ok(name, f"registered; jobs of {github} may deploy")
+            checks.ok(name, f"registered, so workflows in {github} can deploy")
 
 
 @check("secrets")
@@ -126,19 +128,27 @@ def check_secrets(
         label = name.rpartition(":secret:")[2]
         generated = name in expected.generated_secrets
         if fact.absent and not generated:
-            fix = "write its JSON into secret.json, and create it; or correct its name"
-            checks.fail(label, "it does not exist", fix, secret(label))
+            fix = (
+                "save the secret's JSON value as secret.json and create the secret, or correct "
+                "its name in the configuration file"
+            )
+            checks.fail(label, "secret not found", fix, secret(label))
             continue
-        usable = checks.value(fact, label, "it does not exist", REDEPLOY, pending.service)
+        not_yet = (
+            pending.service if name in expected.before_update.generated_secrets else NOT_CREATED
+        )
+        usable = checks.value(fact, label, "secret not found", checks.redeploy, not_yet)
         if usable is not None:
             checks.require(
                 usable,
                 label,
-                "exists; its value was not read" if usable else "it is scheduled for deletion",
+                "the secret exists (value not read)"
+                if usable
+                else "the secret is scheduled for deletion",
                 f"aws secretsmanager restore-secret --secret-id {name}",
             )
     if not facts[read_secrets]:
-        checks.skip("the configuration names none", "secrets")
+        checks.not_applicable("no secrets are configured", "secrets")
 
 
 @check("limits")
@@ -154,12 +164,14 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     for provider, fact in () if on_instances else facts[read_quota].items():
         name = f"vCPUs of {provider}"
         if fact.value is None:
-            checks.skip(fact.unknown or "Service Quotas does not know this quota here", name)
+            checks.skip(
+                fact.unknown or "Service Quotas has no value for this quota in this region", name
+            )
         else:
             checks.advise(
                 fact.value >= need,
                 name,
-                f"{fact.value:g} may run at once; a deployment of this service needs {need:g}",
+                f"the quota is {fact.value:g} vCPUs, and deploying this service needs {need:g}",
                 "request a higher quota in Service Quotas (AWS Fargate, vCPU resource count)",
                 lenient=expected.in_place,
             )
@@ -169,20 +181,26 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
 def _concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
     name, unreserved = "concurrent executions", facts[read_unreserved]
     if not expected.reserved and expected.configuration.functions.reserve:
-        checks.skip("no function reserves any", name)
+        checks.not_applicable("no Lambda function uses reserved concurrency", name)
     elif not expected.reserved:
-        shared = "all functions share the account's limit, and two recoveries can run at once"
-        checks.skip(f"functions.reserve is false: {shared}", name)
+        shared = (
+            "the Lambda functions share the account's concurrency limit and two recoveries can "
+            "run at once"
+        )
+        checks.skip(f"functions.reserve is false, so {shared}", name)
     elif unreserved.value is None:
-        checks.skip(unreserved.unknown or "Lambda does not tell the limit here", name)
+        checks.skip(
+            unreserved.unknown or "Lambda did not report the account's concurrency limit", name
+        )
     else:
         have = any(facts[read_functions][one].value for one in expected.hooks or expected.functions)
         left = unreserved.value - (0 if have else expected.reserved)
         checks.require(
             left >= LEAST_UNRESERVED,
             name,
-            f"{unreserved.value:,} of the account's are not reserved; the functions "
+            f"the account has {unreserved.value:,} unreserved, and the Lambda functions "
             f"{'have reserved' if have else 'will reserve'} {expected.reserved}",
-            f"Lambda keeps {LEAST_UNRESERVED} for all other functions: request a higher quota in "
-            "Service Quotas (AWS Lambda, concurrent executions), or set functions.reserve = false",
+            "request a higher quota in Service Quotas (AWS Lambda, concurrent executions), or "
+            f"set functions.reserve = false. Lambda requires at least {LEAST_UNRESERVED} to stay "
+            "unreserved",
         )

@@ -15,10 +15,18 @@ T = TypeVar("T")
 Paste = tuple[tuple[str, ...], tuple[str, ...]]
 """A fix as commands, and as lines of Terraform."""
 
-NOT_YET = "not provisioned yet: run cdk deploy (docs/blue-green/getting-started.md)"
+NOT_YET = "not provisioned yet: run `cdk deploy` (docs/blue-green/getting-started.md)"
 WARNING = "WARNING: "
 """Begins a SKIP that the operator must check instead."""
-REDEPLOY = "deploy the stack again (cdk deploy)"
+REDEPLOY = "redeploy the stack with `cdk deploy`"
+
+
+NOT_INSTALLED = "not installed yet: run `quorumshift install`"
+NOT_CREATED = "not created yet: the next stack update adds the missing resources"
+DEFERRED = (NOT_YET, NOT_INSTALLED, NOT_CREATED)
+"""The reasons for a SKIP that only waits for a stack to be created or updated."""
+NOT_APPLICABLE = "not applicable: "
+"""Begins a SKIP that has nothing to check in this configuration."""
 
 
 class CheckState(StrEnum):
@@ -110,12 +118,15 @@ class PendingStacks:
 
     service: str
     deployment: str
+    upgrades: bool = False
+    """``install`` is replacing another release, which may have other functions and machines."""
 
 
 class Checklist:
-    """Collects the checks of one group."""
+    """Collects the checks of one group. ``redeploy``: the advice for updating the stack."""
 
-    def __init__(self, group: str) -> None:
+    def __init__(self, group: str, redeploy: str = REDEPLOY) -> None:
+        self.redeploy = redeploy
         self._group = group
         self._checks: list[Check] = []
 
@@ -130,6 +141,10 @@ class Checklist:
     def skip(self, why: str, *names: str) -> None:
         """Add a SKIP for each of these names."""
         self._checks += [Check(name, CheckState.SKIP, why) for name in names]
+
+    def not_applicable(self, why: str, *names: str) -> None:
+        """Add SKIPs that the default report only counts."""
+        self.skip(NOT_APPLICABLE + why, *names)
 
     def warn(self, name: str, seen: str, fix: str, containers: tuple[str, ...] = ()) -> None:
         """Add a SKIP that the operator should read: it may be wrong, or it is only advice."""

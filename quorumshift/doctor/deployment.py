@@ -10,7 +10,7 @@ from typing import Any
 from quorumshift.adapters.aws.alarms import described
 from quorumshift.config.settings import PREFIX
 from quorumshift.doctor.checks import (
-    REDEPLOY,
+    NOT_CREATED,
     Checklist,
     Fact,
     PendingStacks,
@@ -129,7 +129,7 @@ def _parse_function(found: Mapping[str, Any]) -> Function:
     if state not in _INVOCABLE:
         problem = f"{state} {found.get('StateReason') or ''}".strip()
     elif update == "Failed":
-        problem = f"its update failed: {found.get('LastUpdateStatusReason') or 'no reason given'}"
+        problem = f"last update failed: {found.get('LastUpdateStatusReason') or 'no reason given'}"
     vpc = found.get("VpcConfig") or {}
     variables = (found.get("Environment") or {}).get("Variables") or {}
     return Function(
@@ -159,11 +159,11 @@ def _status(aws: Aws, machine: str) -> Fact[str]:
 def check_alarms(checks: Checklist, facts: Facts, group: DeploymentSetup) -> None:
     """Check that the setup's alarms exist and are switched on, and that none is in ALARM."""
     if not group.alarms:
-        checks.fail("alarms", "no alarm watches the deployments", REDEPLOY)
+        checks.fail("alarms", "no alarms are configured for deployments", checks.redeploy)
         return
     if group.alarms_off and not group.hooks:
-        off = "they are switched off for deployments, so they stop nothing"
-        checks.fail("alarms", f"{off}: {listed(group.alarms)}", REDEPLOY)
+        off = "these alarms are disabled for deployments and can't trigger a rollback"
+        checks.fail("alarms", f"{off}: {listed(group.alarms)}", checks.redeploy)
         return
     check_named_alarms(checks, facts, group.alarms, off=group.alarms_off)
 
@@ -174,23 +174,25 @@ def check_named_alarms(
     """Check that these alarms exist, and that none is in ALARM. ``off``: until we deploy."""
     states = facts[read_alarms].value
     if states is None:
-        checks.skip(facts[read_alarms].unknown or because("they were not looked for"), "alarms")
+        checks.skip(
+            facts[read_alarms].unknown or because("the alarms were not looked up"), "alarms"
+        )
         return
     missing = set(names) - states.keys()
     firing = [name for name in names if states.get(name) == "ALARM"]
     if missing:
-        own = "create it, or take it out of `[alarms] own`, if it is yours; then"
-        checks.fail("alarms", f"there is no {listed(missing)}", f"{own} {REDEPLOY}")
+        own = "if this is your own alarm, create it or remove it from `[alarms] own`. Then"
+        checks.fail("alarms", f"alarm not found: {listed(missing)}", f"{own} {checks.redeploy}")
         return
     if off and not firing:
-        checks.ok("alarms", f"{listed(names)}: off until the next deployment of quorumshift")
+        checks.ok("alarms", f"{listed(names)}: disabled until the next quorumshift deployment")
         return
     checks.require(
         not firing,
         "alarms",
-        f"{listed(firing)} in ALARM" if firing else f"{len(names)}, none in ALARM",
-        "repair what the alarm watches, or wait until it ends: a deployment would be rolled back "
-        "at once",
+        f"{listed(firing)} in ALARM" if firing else f"{len(names)} found, none in ALARM",
+        "fix the cause or wait for the alarm to clear. A deployment started now would roll back "
+        "immediately",
     )
 
 
@@ -200,8 +202,8 @@ def check_active(checks: Checklist, facts: Facts) -> None:
         checks.skip(facts[read_active].unknown, "under way")
     else:
         running = facts[read_active].value
-        follow = f"{running} is running: `quorumshift watch` follows it"
-        checks.ok("under way", follow if running else "no deployment is running")
+        follow = f"{running} is in progress; follow it with `quorumshift watch`"
+        checks.ok("under way", follow if running else "no deployment in progress")
 
 
 @check("deployment")
@@ -209,7 +211,11 @@ def check_functions(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
     """Check that all functions of the stack exist and can be invoked."""
-    functions = facts[read_functions]
+    existing = () if pending.upgrades else expected.before_update.functions
+    functions = {
+        name: Fact(unknown=NOT_CREATED) if fact.absent and name not in existing else fact
+        for name, fact in facts[read_functions].items()
+    }
     hooks = {name: fact for name, fact in functions.items() if name in expected.hooks}
     others = {name: fact for name, fact in functions.items() if name not in hooks}
     if hooks:
@@ -230,14 +236,14 @@ def _of_kind(
     if missing and pending.deployment:
         checks.skip(pending.deployment, kind)
     elif missing:
-        checks.fail(kind, f"there is no {listed(missing)}", REDEPLOY)
+        checks.fail(kind, f"Lambda function not found: {listed(missing)}", checks.redeploy)
     elif broken:
-        fix = f"if it is Pending, wait; otherwise repair what the reason says, and {REDEPLOY}"
+        fix = f"if the function is Pending, wait. Otherwise, fix the error and {checks.redeploy}"
         checks.fail(kind, listed(broken), fix)
     elif unknown:
-        checks.skip(unknown[0], kind)
+        checks.skip(min(unknown, key=lambda why: why == NOT_CREATED), kind)
     else:
-        checks.ok(kind, f"{len(functions)}, all active")
+        checks.ok(kind, f"{len(functions)} found, all active")
 
 
 @check("deployment")
@@ -247,9 +253,11 @@ def check_machines(
     """Check that the state machines are active."""
     for name, fact in facts[read_machines].items():
         label = f"state machine {name}"
-        status = checks.value(fact, label, "it does not exist", REDEPLOY, pending.deployment)
+        is_new = pending.upgrades or name not in expected.before_update.machines
+        not_yet = NOT_CREATED if is_new else pending.deployment
+        status = checks.value(fact, label, "state machine not found", checks.redeploy, not_yet)
         if status is not None:
-            fix = f"wait until it is deleted, then {REDEPLOY}"
+            fix = f"wait for the deletion to finish, then {checks.redeploy}"
             checks.require(status == "ACTIVE", label, status, fix)
 
 
@@ -260,8 +268,10 @@ def check_own_functions(
     """Check the functions that ``[[checks]]`` names."""
     for name, fact in facts[read_own_functions].items():
         label = f"function {name}"
-        missing = "it does not exist, so each deployment would be rolled back"
-        found = checks.value(fact, label, missing, "create it, or correct its name in [[checks]]")
+        missing = "Lambda function not found, so every deployment would roll back"
+        found = checks.value(
+            fact, label, missing, "create the function, or correct its name in [[checks]]"
+        )
         if found is not None:
-            fix = "if it is Pending, wait; otherwise repair what the reason says"
+            fix = "if the function is Pending, wait. Otherwise, fix the reported error"
             checks.require(not found.problem, label, found.problem or "exists", fix)

@@ -34,6 +34,7 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, Query, read_identity
+from quorumshift.domain.releases import VERSION
 
 T = TypeVar("T")
 
@@ -91,15 +92,15 @@ def _merged(groups: Mapping[str, Group]) -> Iterator[Check]:
 
 def diagnose_group(name: str, expected: Expected, facts: Facts, pending: PendingStacks) -> Group:
     """Run the checks of one group."""
-    checks = Checklist(name)
+    checks = Checklist(name, expected.redeploy)
     if facts[read_identity].value is None and name not in _WITHOUT_ACCOUNT:
-        checks.skip(because("the account is not known"), "all of it")
+        checks.skip(because("the AWS account could not be identified"), "all of it")
         return checks.group()
     for one in _defined(GroupCheck, _modules(expected)):
         if one.group == name:
             one.judge(checks, expected, facts, pending)
     if not checks.group().checks:  # only a server kind has checks of a database
-        checks.skip(f"the functions use no {name}", "connection")
+        checks.not_applicable(f"the Lambda functions don't use a {name}", "connection")
     return checks.group()
 
 
@@ -117,7 +118,9 @@ def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
     if expected.configuration.creates_load_balancer:
         of_service.append(facts[traffic.read_balancer])
     if not _all_absent(of_deployment):
-        return PendingStacks("", "")
+        seen = facts[raft.read_observation].value
+        outdated = bool(seen and seen.release and seen.release.version != VERSION)
+        return PendingStacks("", "", upgrades=expected.installing and outdated)
     not_yet = expected.engine.not_yet
     return PendingStacks(not_yet if _all_absent(of_service) else "", not_yet)
 

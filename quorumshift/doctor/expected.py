@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +14,7 @@ from quorumshift.config.keys import STATIC
 from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import Service
-from quorumshift.doctor.checks import NOT_YET
+from quorumshift.doctor.checks import NOT_CREATED, NOT_YET, REDEPLOY
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.function_specs import specs_of
 from quorumshift.names import Names
@@ -27,9 +27,7 @@ if TYPE_CHECKING:
     from quorumshift.doctor.roles import Permission
     from quorumshift.domain.cluster.observation import ClusterObservation
 
-SECOND_SERVICE = (
-    "create a second service beside this one and move to it (docs/blue-green/adopting.md)"
-)
+SECOND_SERVICE = "create a second ECS service and migrate to it (docs/blue-green/adopting.md)"
 
 
 class EngineNeeds:
@@ -54,6 +52,8 @@ class EngineNeeds:
     """The names of the checks that ``judge_cluster`` adds."""
     not_yet = NOT_YET
     """Why the resources of its stacks need not exist yet."""
+    redeploy = REDEPLOY
+    """The advice for updating its stack."""
     without_cdk = ""
     """The tool that can create its stack without the CDK's bootstrap; empty: none."""
 
@@ -101,6 +101,9 @@ class Expected:
     ``dialect``: what the service's Raft can do.
     ``environment``: variables that the container needs for this dialect.
     ``chosen``: the one of ``cluster.services`` that is checked; empty: the first.
+    ``installed``: the installed guard's configuration, if it is known.
+    ``in_own_app``: that guard belongs to the team's own CDK app.
+    ``installing``: the checks run as part of ``install``.
     """
 
     configuration: Configuration
@@ -108,6 +111,25 @@ class Expected:
     dialect: Capabilities
     environment: Mapping[str, str]
     chosen: str = ""
+    installed: Configuration | None = None
+    in_own_app: bool = False
+    installing: bool = False
+
+    @property
+    def redeploy(self) -> str:
+        """The advice for updating the stack."""
+        return REDEPLOY if self.in_own_app else self.engine.redeploy
+
+    @property
+    def before_update(self) -> Expected:
+        """What must exist already, according to the installed guard's configuration."""
+        return replace(self, configuration=self.installed or self.configuration)
+
+    def why_new(self, setting: Callable[[Configuration], object]) -> str:
+        """Return the reason for a SKIP if the next update changes the setting that creates a
+        resource. Otherwise the resource must exist already, and the result is empty."""
+        unchanged = setting(self.before_update.configuration) == setting(self.configuration)
+        return "" if unchanged else NOT_CREATED
 
     @property
     def ecs_service(self) -> str:

@@ -6,7 +6,7 @@ import contextlib
 from dataclasses import dataclass
 
 from quorumshift import registry
-from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, Unknown, because, check
+from quorumshift.doctor.checks import Checklist, PendingStacks, Unknown, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.service import Definition, read_definition, read_service
@@ -66,7 +66,7 @@ def read_live_image(aws: Aws) -> str | None:
         private = private_registry(found.registry)
         if private is not None and private.region == aws.region:
             return _digest(aws, found.name, found.digest or found.tag, registryId=private.account)
-    raise Unknown(because("it does not come from this region's ECR"))
+    raise Unknown(because("the image isn't hosted in ECR in this region"))
 
 
 def _image(expected: Expected, definition: Definition | None) -> str:
@@ -100,28 +100,41 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     name, tag = expected.names.repository, expected.service.image_tag
     fix = f"aws ecr create-repository --repository-name {name} --image-tag-mutability IMMUTABLE"
     if facts[read_repository].absent and _needs_none(expected, facts):
-        checks.skip(because("the images come from [images] allow"), "repository", "tags")
+        checks.not_applicable(
+            "images come from the repositories in [images] allow", "repository", "tags"
+        )
         _live(checks, expected, facts, "")
         return
     if facts[read_repository].absent and (where := _source(expected, facts)):
         allow = f'set [images] allow = ["{where}"]'
-        fix = f"the image that serves is from {where}: {allow}, or run `{fix}`"
+        fix = f"the running image comes from {where}. Either {allow}, or run `{fix}`"
         if expected.in_place and not expected.configuration.build.repository:
-            checks.warn("repository", f"there is no {name}, so `deploy` and `rollback` refuse", fix)
+            checks.warn(
+                "repository",
+                f"ECR repository {name} not found, so `deploy` and `rollback` won't run",
+                fix,
+            )
             return
-    found = checks.value(facts[read_repository], "repository", f"there is no {name}", fix)
+    found = checks.value(
+        facts[read_repository], "repository", f"ECR repository {name} not found", fix
+    )
     if found is None:
-        why = because("the repository is not known")
+        why = because("the ECR repository is missing or unreadable")
         checks.skip(why, "tags", "first image", _LIVE, _ALLOWED)
         return
     checks.ok("repository", found.uri)
     _tags(checks, expected, facts, found)
     if facts[read_first_image].absent and facts[read_service].value is not None:
-        why = f"{tag} is gone (service.image_tag), but only a new stack needs it"
-        checks.skip(why, "first image")
+        why = (
+            f"tag {tag} (service.image_tag) no longer exists, but is only needed to create a new "
+            "stack"
+        )
+        checks.not_applicable(why, "first image")
     else:
         fix = f"push {found.uri}:{tag}, or correct service.image_tag"
-        digest = checks.value(facts[read_first_image], "first image", f"there is no tag {tag}", fix)
+        digest = checks.value(
+            facts[read_first_image], "first image", f"image tag {tag} not found", fix
+        )
         if digest is not None:
             checks.ok("first image", f"{tag} is {digest}")
     _live(checks, expected, facts, found.uri)
@@ -140,8 +153,8 @@ def _tags(checks: Checklist, expected: Expected, facts: Facts, found: Repository
         found.immutable and not moves,
         "tags",
         seen if found.immutable else "mutable",
-        f"aws ecr put-image-tag-mutability --repository-name {expected.names.repository} "
-        "--image-tag-mutability IMMUTABLE; otherwise a tag may mean another image tomorrow",
+        f"run `aws ecr put-image-tag-mutability --repository-name {expected.names.repository} "
+        "--image-tag-mutability IMMUTABLE` so that tags can't be overwritten",
         lenient=expected.in_place and not expected.configuration.build.repository,
     )
 
@@ -162,11 +175,14 @@ def _needs_none(expected: Expected, facts: Facts) -> bool:
 
 def _live(checks: Checklist, expected: Expected, facts: Facts, own: str) -> None:
     if facts[read_definition].value is None:
-        why = because("no task definition serves, or it could not be read")
+        why = because("the current task definition is missing or unreadable")
         checks.skip(why, _LIVE, _ALLOWED)
     else:
-        fix = "push it again, or deploy another image: ECS could not replace a task that stops"
-        missing = "it is not in the repository, or it is archived"
+        fix = (
+            "push the image again, or deploy a different one. Until then, ECS can't replace a "
+            "stopped task"
+        )
+        missing = "the running image is archived or missing from its repository"
         digest = checks.value(facts[read_live_image], _LIVE, missing, fix)
         if digest is not None:
             checks.ok(_LIVE, digest)
@@ -176,9 +192,12 @@ def _live(checks: Checklist, expected: Expected, facts: Facts, own: str) -> None
 def _allowed(checks: Checklist, expected: Expected, definition: Definition, own: str) -> None:
     """Whether the image that serves may be deployed again, as the canary or a rollback does."""
     if not (image := _image(expected, definition)):
-        checks.skip(because(f"there is no container {expected.service.container}"), _ALLOWED)
+        checks.skip(
+            because(f"the task definition has no container named {expected.service.container}"),
+            _ALLOWED,
+        )
         return
-    pin = "register and deploy a revision that names the image with its digest, @sha256:…"
+    pin = "register and deploy a revision that pins the image by digest (@sha256:…)"
     any_tag = registry.engine(expected.configuration.deployment.engine).takes_any_tag
     try:
         asked = as_pulled(with_tag(image) if any_tag else image)
@@ -188,14 +207,16 @@ def _allowed(checks: Checklist, expected: Expected, definition: Definition, own:
     where, pinned = repository(asked), any_tag or bool(asked.digest) or is_own(asked, own)
     if not is_allowed(asked, own, expected.configuration.images.allow):
         seen = (
-            f"it is from {where}, so a deployment of the same image is refused, also by the canary "
-            "and by `quorumshift rollback`"
+            f"{where} isn't an allowed repository, so the running image can't be redeployed, even "
+            "by the scheduled canary or `quorumshift rollback`"
         )
-        fix = f'set [images] allow = ["{where}"] in {expected.file} and deploy the stack'
-        fix = fix if pinned else f"{fix}; then {pin}"
+        fix = f'set [images] allow = ["{where}"] in {expected.file} and {checks.redeploy}'
+        fix = fix if pinned else (f"{fix}. Then {pin}")
         checks.advise(False, _ALLOWED, seen, fix, lenient=expected.in_place)
     else:
-        seen = f"it is from {where}" + ("" if pinned else ", where its tag cannot be looked up")
+        seen = (f"the image comes from {where}") + (
+            "" if pinned else ", where quorumshift can't resolve its tag to a digest"
+        )
         checks.require(pinned, _ALLOWED, seen, pin)
 
 
@@ -206,14 +227,19 @@ def check_build(
     """Check that the build project builds the configured repository."""
     wanted, project = expected.configuration.build.repository, expected.names.project
     if not wanted:
-        checks.skip("nothing is built: [build] names no repository", "project")
+        checks.not_applicable("build.repository is not set", "project")
         return
-    missing = f"there is no {project}"
-    source = checks.value(facts[read_project], "project", missing, REDEPLOY, pending.deployment)
+    if why := expected.why_new(lambda keys: (keys.build.repository, keys.names.project)):
+        checks.skip(why, "project")
+        return
+    missing = f"CodeBuild project {project} not found"
+    source = checks.value(
+        facts[read_project], "project", missing, checks.redeploy, pending.deployment
+    )
     if source is not None:
         checks.require(
             source.removesuffix(".git") == wanted.removesuffix(".git"),
             "project",
             f"{project} builds {source or 'nothing'}",
-            f"build.repository is {wanted}: correct it, or {REDEPLOY}",
+            f"correct build.repository (currently {wanted}), or {checks.redeploy}",
         )

@@ -66,13 +66,13 @@ def check_keys(checks: Checklist, _: Expected, facts: Facts, pending: PendingSta
         if fact.unknown:
             checks.skip(fact.unknown, name)
         elif key and key.state != "Enabled":
-            checks.fail(name, f"{key.id} is {key.state}", "have its owner enable it")
+            checks.fail(name, f"{key.id} is {key.state}", "ask the KMS key's owner to enable it")
         elif key and not key.delegates:
-            seen = f"the policy of {key.id} does not let the account's roles decrypt"
+            seen = f"the policy for KMS key {key.id} doesn't allow this account's roles to decrypt"
             fix = (
-                "in its policy, allow kms:Decrypt to the account, with the condition that "
-                "kms:ViaService is Secrets Manager"
+                "in the key policy, grant kms:Decrypt to the account, with a kms:ViaService "
+                "condition for Secrets Manager"
             )
             checks.advise(False, name, seen, fix, lenient=not pending.deployment)
         elif key:
-            checks.ok(name, f"the functions' roles may decrypt with {key.id}")
+            checks.ok(name, f"the Lambda functions' roles can decrypt with KMS key {key.id}")

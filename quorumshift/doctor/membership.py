@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from quorumshift import registry
 
 FIX = (
-    "give each node a service of its own, and name them all in cluster.services. If a new task "
-    'does join under a new id, set cluster.membership = "managed"'
+    "run each node in its own ECS service, and list the services in cluster.services. If "
+    'replacement tasks do join with a new member ID, set cluster.membership = "managed" instead'
 )
 
 
@@ -21,6 +21,7 @@ def why_static(dialect: str, variables: Mapping[str, str], command: str) -> str:
         value = given[1] if given else variables.get(setting, "")
         if value and not re.search(r"[$`{]", value):
             return (
-                f"{setting} is fixed, so the members seem static, but the guard would remove them"
+                f"{setting} is hard-coded, which suggests static membership, but the guard would "
+                "treat it as managed and remove replaced members"
             )
     return ""

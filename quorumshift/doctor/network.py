@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from quorumshift.config import Configuration
 from quorumshift.config.keys import MANAGED
 from quorumshift.doctor.checks import (
-    REDEPLOY,
+    NOT_CREATED,
     Checklist,
     Paste,
     PendingStacks,
@@ -98,14 +98,14 @@ def check_network(
     """Check that tasks and functions can reach AWS, each other and the load balancer."""
     places = _places(expected, facts)
     if not places:
-        why = because("no service, functions or load balancer are known")
+        why = because("no ECS service, Lambda function or load balancer was found")
         checks.skip(pending.service or why, "VPC", "zones", "ways out", "security groups")
         return
     _vpc(checks, expected, facts)
-    fix = f"correct adopt.private_subnets, or {REDEPLOY}"
-    subnets = checks.value(facts[read_subnets], "subnets", "there are none", fix)
+    fix = f"correct adopt.private_subnets, or {checks.redeploy}"
+    subnets = checks.value(facts[read_subnets], "subnets", "no subnets found", fix)
     if subnets is None:
-        checks.skip(because("the subnets are not known"), "zones", "ways out")
+        checks.skip(because("the subnets are missing or unreadable"), "zones", "ways out")
     else:
         used = {one for place in places.values() for one in place.subnets}
         wanted = used | {*expected.adopt.subnets}
@@ -119,14 +119,14 @@ def check_network(
     groups = checks.value(
         facts[read_security_groups],
         "security groups",
-        "there are none",
-        f"correct the security groups in [adopt], or {REDEPLOY}",
-        "" if used else pending.service or because("nothing names one"),
+        "no security groups found",
+        f"correct the security groups in [adopt], or {checks.redeploy}",
+        "" if used else pending.service or because("no security groups are configured"),
     )
     if groups is not None:
         _exist(checks, "security groups", used | {*expected.adopt.security_groups}, groups)
     if groups is None or subnets is None:
-        why = because("subnets or security groups are not known")
+        why = because("the subnets or security groups are missing or unreadable")
         checks.skip(why, *(name for name, *_ in _needed_connections(expected)))
     else:
         _connections(checks, expected, facts, _Network(places, subnets, groups), pending)
@@ -171,8 +171,8 @@ def _needed_connections(expected: Expected) -> list[tuple[str, str, str]]:
 def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
     adopted, subnets = expected.adopt.vpc, facts[read_subnets].value or {}
     if adopted:
-        fix = "correct adopt.vpc; `aws ec2 describe-vpcs` lists them"
-        if checks.value(facts[read_vpc], "VPC", f"there is no {adopted}", fix) is None:
+        fix = "correct adopt.vpc. To list your VPCs, run `aws ec2 describe-vpcs`"
+        if checks.value(facts[read_vpc], "VPC", f"{adopted} not found", fix) is None:
             return
     vpcs = {one.vpc for one in subnets.values()}
     vpcs |= {one.vpc for one in (facts[read_security_groups].value or {}).values()}
@@ -183,7 +183,7 @@ def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
             vpcs <= {adopted} if adopted else len(vpcs) == 1,
             "VPC",
             listed(vpcs) or adopted,
-            "correct [adopt]: subnets, security groups and load balancer must be in "
+            "correct [adopt] so that the subnets, security groups and load balancer are all in "
             f"{adopted or 'one VPC'}",
         )
 
@@ -191,7 +191,7 @@ def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
 def _exist(checks: Checklist, name: str, wanted: set[str], found: Mapping[str, object]) -> None:
     """Add a FAIL if some of the ids do not exist."""
     if missing := wanted - found.keys():
-        checks.fail(name, f"there is no {listed(missing)}", f"correct [adopt], or {REDEPLOY}")
+        checks.fail(name, f"{listed(missing)} not found", f"correct [adopt], or {checks.redeploy}")
 
 
 def _addresses(checks: Checklist, wanted: set[str], found: Mapping[str, Subnet]) -> None:
@@ -200,8 +200,7 @@ def _addresses(checks: Checklist, wanted: set[str], found: Mapping[str, Subnet])
         checks.fail(
             "addresses",
             f"{without} only has IPv6 addresses",
-            "use subnets with IPv4 addresses, because the nodes are asked, and know each other, by "
-            "these",
+            "use subnets with IPv4 addresses. quorumshift and the nodes communicate over IPv4",
         )
 
 
@@ -209,15 +208,15 @@ def _zones(
     checks: Checklist, places: Sequence[Placement | None], subnets: Mapping[str, Subnet]
 ) -> None:
     if not any(places):
-        checks.skip(because("nobody knows where the tasks run"), "zones")
+        checks.skip(because("the tasks' subnets are unknown"), "zones")
         return
     zones = {subnets[one].zone for at in places if at for one in at.subnets if one in subnets}
     checks.require(
         len(zones) >= LEAST_ZONES,
         "zones",
         f"tasks in {listed(zones) or 'none'}",
-        f"give the tasks subnets in {LEAST_ZONES} zones: with {len(zones)}, the failure of one "
-        "zone can end a majority of the voters",
+        f"use subnets in {LEAST_ZONES} Availability Zones. With only {len(zones)}, a zone outage "
+        "can take down a majority of the voters",
     )
 
 
@@ -246,7 +245,9 @@ def _route_to_aws(
         needed |= {"ec2"}
     found, groups = endpoints.value or {}, facts[read_security_groups].value or {}
     if without and (lacking := needed - found.keys()):
-        seen = f"has no route to AWS, and no endpoint for {listed(lacking)}"
+        seen = (
+            f"cannot reach the AWS APIs: no usable route and no VPC endpoint for {listed(lacking)}"
+        )
         moves = who == _FUNCTIONS and expected.in_place
         fix, paste = _way_out(facts, mine, lacking, may_move=moves)
         checks.fail(name, f"{listed(one.id for one in without)} {seen}", fix, paste)
@@ -263,19 +264,22 @@ def _route_to_aws(
         seen, fixes, pastes = zip(*wrong, strict=True)
         checks.fail(name, "; ".join(seen), "; ".join(fixes), together(*pastes))
     elif limited := listed(api for api, one in used.items() if one.is_limited):
-        fix = f"check that it allows the calls of the {who} (docs/reference/permissions.md)"
-        checks.warn(name, f"the endpoint for {limited} has a policy", fix)
+        fix = (
+            f"check that the policy allows the API calls that the {who} make "
+            "(docs/reference/permissions.md)"
+        )
+        checks.warn(name, f"the VPC endpoint for {limited} has a restrictive policy", fix)
     else:
-        way = "the VPC's endpoints" if without else listed(one.gateway for one in mine)
-        checks.ok(name, f"through {way}")
+        way = ("VPC endpoints") if without else listed(one.gateway for one in mine)
+        checks.ok(name, f"AWS APIs are reachable through {way}")
 
 
 def _unrouted(used: Mapping[str, Endpoint], without: Sequence[Subnet]) -> Iterator[_Wrong]:
     """A gateway endpoint serves only the subnets whose route table has it."""
     for api, one in sorted(used.items()):
         if one.tables is not None and (lacking := {s.table for s in without} - one.tables):
-            seen = f"the route table {listed(lacking)} lacks the endpoint for {api}"
-            yield seen, "add it there", routes_to(one.id, lacking)
+            seen = f"route table {listed(lacking)} has no route to the {api} endpoint"
+            yield seen, ("associate the endpoint with the route table"), routes_to(one.id, lacking)
 
 
 def _shut(
@@ -293,16 +297,19 @@ def _shut(
             shut = (c for c in callers.cidrs if not allows(rules, Side(frozenset(), (c,)), _HTTPS))
             closed_to.setdefault(min(one.groups), set()).update(shut)
     for group, ranges in sorted(closed_to.items()):
-        fix = f"allow TCP {_HTTPS} into {group} from {listed(ranges)}"
+        fix = f"allow inbound TCP {_HTTPS} on {group} from {listed(ranges)}"
         yield (
-            f"the endpoints' {group} does not admit {listed(ranges)}",
+            f"VPC endpoint security group {group} blocks traffic from {listed(ranges)}",
             fix,
             https_from(group, ranges),
         )
     if unnamed := {api: one.id for api, one in used.items() if not one.private_dns}:
-        fix = "enable it, once the endpoint's group admits the whole VPC"
+        fix = (
+            "enable private DNS once the endpoint's security group allows traffic from the whole "
+            "VPC"
+        )
         paste = private_dns(unnamed.values()) if everybody else ((), ())
-        yield f"the endpoint for {listed(unnamed)} has no private DNS", fix, paste
+        yield (f"private DNS is disabled on the VPC endpoint for {listed(unnamed)}"), fix, paste
 
 
 def _no_way_out(
@@ -314,8 +321,12 @@ def _no_way_out(
     rules = [rule for one in own.groups for rule in groups[one].outbound]
     anywhere = allows(rules, Side(frozenset(), (_ANYWHERE,)), _HTTPS)
     if not (anywhere if by_routes else any(_concerns(rule, _HTTPS) for rule in rules)):
-        fix = f"allow TCP {_HTTPS} out of it"
-        yield f"{listed(own.groups)} lets no HTTPS out", fix, https_out(min(own.groups))
+        fix = f"allow outbound TCP {_HTTPS} in that security group"
+        yield (
+            (f"security group {listed(own.groups)} blocks outbound HTTPS"),
+            fix,
+            https_out(min(own.groups)),
+        )
 
 
 def _way_out(
@@ -325,14 +336,15 @@ def _way_out(
     rest = facts[read_surroundings].value
     if may_move and rest and len(rest.with_nat) > 1:
         keys = f"adopt.private_subnets = {json.dumps(rest.with_nat)}"
-        return f"give the functions subnets that have a NAT gateway: set {keys}", ((), ())
+        return (f"move the Lambda functions to subnets with a NAT gateway by setting {keys}"), (
+            (),
+            (),
+        )
     fix = (
-        "route 0.0.0.0/0 of these subnets to a NAT gateway, or add the VPC endpoints; an "
-        "internet gateway only serves tasks with a public address"
+        "add a 0.0.0.0/0 route from these subnets to a NAT gateway, or create the VPC endpoints. "
+        "An internet gateway only works for tasks with a public IP address"
     )
-    fix += "".join(
-        f"; that for {one} is a free gateway endpoint" for one in sorted(lacking & _GATEWAYS)
-    )
+    fix += "".join(f". The {one} gateway endpoint is free" for one in sorted(lacking & _GATEWAYS))
     if rest is None:  # without its ranges, an endpoint would shut the rest of the VPC out
         return fix, ((), ())
     where = facts[read_identity].required.region, mine[0].vpc
@@ -362,16 +374,30 @@ def endpoints_of_functions(configuration: Configuration) -> frozenset[str]:
     return frozenset(_ENDPOINT_NAMES.get(api, api) for api in called - {"iam"})
 
 
+def _called_ports(expected: Expected) -> set[int]:
+    """Return the tasks' ports that the Lambda functions connect to."""
+    return {
+        *expected.engine.tried_ports(expected),
+        *expected.raft.control_ports,
+        *expected.configuration.snapshot_ports,
+        *(expected.adopt.host_range or (expected.raft.port,)),
+    }
+
+
 def _connections(
     checks: Checklist, expected: Expected, facts: Facts, known: _Network, pending: PendingStacks
 ) -> None:
     ends = {name: side(place, known.subnets) for name, place in known.places.items()}
     raft, served = expected.raft, expected.engine.tried_ports(expected)
-    called = (*raft.control_ports, *expected.configuration.snapshot_ports)
+    called = _called_ports(expected)
+    added = called - _called_ports(expected.before_update)
+    if added and not expected.adopt.functions_security_group:  # the stack manages these rules
+        checks.skip(NOT_CREATED, "functions → tasks")
+        called -= added
     only_peers = expected.in_place and not raft.launcher
     ports = {
         "load balancer → tasks": served,
-        "functions → tasks": {*served, *called, *(expected.adopt.host_range or (raft.port,))},
+        "functions → tasks": called,
         "tasks ↔ tasks": {
             *expected.configuration.peer_ports,
             *(() if only_peers else (raft.port,)),
@@ -380,16 +406,20 @@ def _connections(
     for name, source, target in _needed_connections(expected):
         if source not in ends or target not in ends:
             lacking = listed({source, target} - ends.keys())
-            checks.skip(because(f"nobody knows the subnets of the {lacking}"), name)
+            checks.skip(because(f"no subnets were found for the {lacking}"), name)
             continue
         admitted = {expected.adopt.tasks_security_group, *expected.adopt.other_security_groups}
         is_new = source == _FUNCTIONS and expected.per_node and not ends[source].groups
         if is_new and (own := ends[target].groups) and not own & admitted:
-            seen = f"the stack would not admit the functions to the group {listed(own)}"
+            seen = f"the stack wouldn't open security group {listed(own)} to the Lambda functions"
             checks.fail(name, seen, f'add "{min(own)}" to adopt.other_security_groups')
             continue
         if not (ends[source].groups and ends[target].groups):
-            checks.skip(because("one of their security groups does not exist yet"), name)
+            checks.skip(
+                pending.deployment
+                or because("the source or destination security group doesn't exist yet"),
+                name,
+            )
             continue
         peers = [side(one, known.subnets) for one in _peers(facts) if source == _TASKS]
         if ends[target] in peers:
@@ -409,7 +439,7 @@ def _connection(
 ) -> None:
     each = (closed(one, target, ports, known.groups) for one in sources)
     if not (blocked := list(dict.fromkeys(text for one in each for text in one))):
-        checks.ok(name, f"ports {numbers(ports)}")
+        checks.ok(name, f"open ports: {numbers(ports) or 'none'}")
         return
     inbound = [r for one in target.groups if one in known.groups for r in known.groups[one].inbound]
     shut = {
@@ -419,8 +449,8 @@ def _connection(
         if one.groups and not allows(inbound, one, port)
     }
     fix = (
-        "add rules to these security groups (`aws ec2 authorize-security-group-ingress`, "
-        "`-egress`) that allow the other side's group"
+        "add rules that allow traffic between these security groups (`aws ec2 "
+        "authorize-security-group-ingress` or `-egress`)"
     )
     checks.fail(name, f"port {'; '.join(blocked)}", fix, ingress(min(target.groups), shut))
 
@@ -432,7 +462,7 @@ def _test_listener(
     resolves to public addresses even in the VPC, so it sees their NAT gateway's address."""
     name, balancer = "functions → test listener", facts[read_balancer].value
     if balancer is None or _FUNCTIONS not in known.places:
-        checks.skip(because("functions or load balancer are not known"), name)
+        checks.skip(because("the Lambda functions or the load balancer could not be found"), name)
         return
     adopt, internal = expected.adopt, balancer.scheme == "internal"
     by_stack = not adopt.functions_security_group if internal else adopt.outgoing_addresses
@@ -449,7 +479,7 @@ def _test_listener(
     if internal:
         source, opened = listed(functions.groups), allows(rules, functions, port)
     elif not addresses:
-        why = "the public address of the functions is not known"
+        why = "the Lambda functions' public IP address is unknown"
         checks.skip(because(why), name)
         return
     else:
@@ -459,9 +489,9 @@ def _test_listener(
     checks.require(
         opened,
         name,
-        f"port {port} for {source}" if opened else f"port {port} is closed to {source}",
-        f"allow {source} on port {port} in the load balancer's security group: the hook "
-        "AfterAllowTestTraffic sends its requests there",
+        f"port {port} is open to {source}" if opened else f"port {port} is closed to {source}",
+        f"allow {source} on port {port} in the load balancer's security group. The "
+        "AfterAllowTestTraffic hook sends its requests to that port",
     )
 
 
@@ -480,9 +510,9 @@ def closed(
     outbound = [rule for one in source.groups if one in groups for rule in groups[one].outbound]
     for port in sorted(set(ports)):
         if not allows(inbound, source, port):
-            found.append(f"{port} not into {', '.join(sorted(target.groups))}")
+            found.append(f"{port} blocked inbound on {', '.join(sorted(target.groups))}")
         if not allows(outbound, target, port):
-            found.append(f"{port} not out of {', '.join(sorted(source.groups))}")
+            found.append(f"{port} blocked outbound on {', '.join(sorted(source.groups))}")
     return found
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorumshift.adapters.aws.client import every
-from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, because, check
+from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 
@@ -58,30 +58,45 @@ def check_notifications(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
     """Check that the topic has a confirmed subscription."""
-    missing = f"there is no {expected.names.topic}"
+    missing = f"SNS topic {expected.names.topic} not found"
+    not_yet = ""
     if expected.configuration.notifications.topic:
-        fix = "create it in this account and region, or correct notifications.topic"
+        fix = "create the topic in this account and region, or correct notifications.topic"
         topic = checks.value(facts[read_topic], "topic", missing, fix)
     else:
-        topic = checks.value(facts[read_topic], "topic", missing, REDEPLOY, pending.deployment)
+        not_yet = pending.deployment or expected.why_new(lambda keys: keys.names.topic)
+        topic = checks.value(facts[read_topic], "topic", missing, checks.redeploy, not_yet)
     if topic is None:
-        checks.skip(because("the topic is not known"), "subscriptions")
+        checks.skip(not_yet or because("the SNS topic is missing or unreadable"), "subscriptions")
         return
     if topic.key.endswith("alias/aws/sns"):
-        seen = f"{expected.names.topic} has AWS's key for SNS, so no alarm can publish to it"
-        checks.fail("topic", seen, "give it a key that cloudwatch.amazonaws.com may use")
+        seen = (
+            f"{expected.names.topic} is encrypted with the AWS managed key for SNS, so CloudWatch "
+            "alarms can't publish to it"
+        )
+        checks.fail(
+            "topic", seen, "encrypt the topic with a KMS key that cloudwatch.amazonaws.com can use"
+        )
     else:
         checks.ok("topic", expected.names.topic)
     name, seen = "subscriptions", f"{topic.confirmed} confirmed, {topic.pending} pending"
     email = expected.configuration.notifications.email
-    if topic.confirmed or topic.pending or email:
-        effect = "" if topic.confirmed else ": nobody gets messages"
+    subscribes = email and expected.why_new(lambda keys: keys.notifications.email)
+    if subscribes and not topic.confirmed:
+        checks.skip(f"after the stack update, confirm the subscription email sent to {email}", name)
+    elif topic.confirmed or topic.pending or email:
+        effect = "" if topic.confirmed else (", so no one receives notifications")
         fix = (
-            f"open the e-mail to {email or 'the subscriber'} and confirm, or subscribe to the topic"
+            f"follow the link in the confirmation email sent to {email or 'the subscriber'}, or "
+            "subscribe to the topic"
         )
         checks.require(topic.confirmed > 0, name, f"{seen}{effect}", fix)
     else:
-        checks.skip("none, and notifications.email is empty: nobody gets messages", name)
+        checks.skip(
+            "no one receives notifications, because the topic has no subscriptions and "
+            "notifications.email is not set",
+            name,
+        )
 
 
 @check("schedule")
@@ -90,11 +105,12 @@ def check_schedule(
 ) -> None:
     """Check that the canary's schedule exists."""
     if not expected.configuration.schedule.enabled:
-        checks.skip("schedule.enabled is false", "canary")
+        checks.not_applicable("schedule.enabled is false", "canary")
         return
-    missing = f"there is no {expected.names.canary}"
-    found = checks.value(facts[read_schedule], "canary", missing, REDEPLOY, pending.deployment)
+    missing = f"schedule {expected.names.canary} not found"
+    not_yet = pending.deployment or expected.why_new(lambda keys: keys.schedule.enabled)
+    found = checks.value(facts[read_schedule], "canary", missing, checks.redeploy, not_yet)
     if found is not None and not found.enabled:
-        checks.skip("somebody switched it off, though schedule.enabled is true", "canary")
+        checks.skip("the schedule is disabled in AWS, although schedule.enabled is true", "canary")
     elif found is not None:
         checks.ok("canary", found.expression)

@@ -195,6 +195,6 @@ def _refused(error: ClientError, absent: tuple[str, ...]) -> Fact[T]:
 def _refusal(error: ClientError) -> str:
     """Say why AWS refused a call, and name the IAM action if one is missing."""
     if what := missing_action(error):
-        return f"not allowed: the permission {what} is missing"
+        return f"not allowed: missing IAM permission {what}"
     first, *_ = message(error).split(". ")
     return one_line(f"{error.operation_name}: {code(error)}: {first}")

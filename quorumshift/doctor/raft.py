@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from quorumshift import registry
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
-from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, because, check, listed
+from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, listed
 from quorumshift.doctor.deployment import read_active, read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
@@ -27,6 +27,7 @@ from quorumshift.domain.deployment.appspec import SPOT
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, as_deployed, find_gaps
+from quorumshift.domain.text import counted
 from quorumshift.report.forecast import Objective, imagine_green
 
 _ANSWERS, _LIST, _HEALTH, _HANDOVER = "every node answers", "member list", "health", "handover"
@@ -111,34 +112,44 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
     """Judge one observation of the cluster as a deployment would judge it."""
     if expected.raft.guessed:
         can_try = registry.server_kind(expected.raft.dialect).is_called(expected.configuration)
-        how = "with `quorumshift raft check`" if can_try else "against the server's manual"
-        fix = f"check [raft] {how}, and then remove raft.guessed"
-        checks.fail("guess", "`init` has guessed the server, and nobody has confirmed that", fix)
+        how = "with `quorumshift raft check`" if can_try else ("against the server's documentation")
+        fix = f"verify the [raft] settings {how}, then remove raft.guessed"
+        checks.fail(
+            "guess", "`init` guessed the server type, and you haven't confirmed it yet", fix
+        )
     if expected.raft.snapshot_days:
-        _snapshots(checks, facts, pending)
+        added = expected.why_new(lambda keys: bool(keys.raft.snapshot_days))
+        _snapshots(checks, facts, pending.deployment or added)
     seen = facts[read_observation].value
     judged = expected.engine.judged
     if failure := facts[read_failure].value:
         checks.fail(
             "look",
             failure,
-            "read the function's log; if it reached no node, check the security groups above",
+            "check the Observe Lambda function's log. If it couldn't reach any node, check the "
+            "security groups",
         )
     if seen is None:
         observe = facts[read_functions].get(expected.observe)
         missing = observe is None or observe.value is None
         why = pending.deployment or facts[read_observation].unknown
-        why = why or because("the function Observe does not exist" if missing else "it failed")
+        why = why or because(
+            "the Observe Lambda function doesn't exist"
+            if missing
+            else "the Observe Lambda function failed"
+        )
         checks.skip(why, _ANSWERS, _LIST, *judged)
         return
     if not seen.cluster.nodes:
         checks.fail(
-            _ANSWERS, "there are no nodes", "first repair what is wrong with the service above"
+            _ANSWERS, "no nodes were found", "fix the ECS service problems reported above first"
         )
-        checks.skip(because("there are no nodes"), _LIST, *judged)
+        checks.skip(because("no nodes were found"), _LIST, *judged)
         return
     running = facts[read_active].value or seen.busy
-    moving = because(f"deployment {running} is running: see `quorumshift plan`") if running else ""
+    moving = (
+        because(f"deployment {running} is in progress (see `quorumshift plan`)") if running else ""
+    )
     check_nodes(checks, seen.cluster, registry.server_kind(expected.raft.dialect).manual, moving)
     if moving:
         checks.skip(moving, *judged)
@@ -154,12 +165,14 @@ def _guard(checks: Checklist, seen: ClusterState, policy: Policy) -> None:
             checks.fail("guard", gap.cause, gap.advice)
 
 
-def _snapshots(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
-    name, missing = "bucket for snapshots", "there is none"
-    closed = checks.value(facts[read_snapshots], name, missing, REDEPLOY, pending.deployment)
+def _snapshots(checks: Checklist, facts: Facts, not_yet: str) -> None:
+    name, missing = "bucket for snapshots", ("S3 bucket not found")
+    closed = checks.value(facts[read_snapshots], name, missing, checks.redeploy, not_yet)
     if closed is not None:
-        seen = "closed to the public" if closed else "its settings do not keep the public out"
-        checks.require(closed, name, seen, "block all public access to it in the S3 console")
+        seen = ("public access is blocked") if closed else ("public access is not fully blocked")
+        checks.require(
+            closed, name, seen, "turn on Block Public Access for the bucket in the S3 console"
+        )
 
 
 def check_nodes(
@@ -170,25 +183,33 @@ def check_nodes(
     members = [node for node in cluster.nodes if node.raft_id is not None]
     unreachable = [node.address for node in members if node.report is None]
     non_members = len(cluster.nodes) - len(members)
-    also = f"; tasks that are not members: {non_members}" if non_members else ""
+    also = (f"; non-member tasks: {non_members}") if non_members else ""
     if unreachable and moving:
         checks.skip(moving, _ANSWERS)
     else:
         answers = (
-            f"{listed(unreachable)} does not" if unreachable else f"all {len(members)} members do"
+            f"{listed(unreachable)} did not respond"
+            if unreachable
+            else f"all {len(members)} members responded"
         )
-        fix = "start the node again; if its task is gone for good, remove it from the cluster"
+        fix = (
+            "restart the node. If its task is permanently gone, remove the member from the cluster"
+        )
         checks.require(not unreachable, _ANSWERS, answers + also, fix)
     membership = cluster.membership.value
     if cluster.declared:
-        checks.skip("this server has none, so no quorum is seen and no copies are compared", _LIST)
+        checks.skip(
+            "this server has no member list, so quorumshift can't check the quorum or compare "
+            "the nodes' data",
+            _LIST,
+        )
         return
     checks.require(
         cluster.membership is Membership.CONFIRMED,
         _LIST,
         " ".join((f"{membership}.", *cluster.unknown)) if cluster.unknown else membership,
-        "if no quorum answers, read docs/reference/recovery.md; if nodes do not tell the list, "
-        f"read {manual}",
+        "if fewer than a quorum of voters respond, see docs/reference/recovery.md. If the nodes "
+        f"respond without a member list, see {manual}",
     )
     for seen, fix in cluster.warnings.items():
         checks.warn("server settings", seen, fix)
@@ -199,7 +220,10 @@ def check_healthy(
 ) -> None:
     """Check that a deployment would begin."""
     verdict = assess(cluster, policy, dialect.limited_contract)
-    fix = "do what the sentence says; if an election is running, `quorumshift verify` waits for it"
+    fix = (
+        "fix the problem above. If an election is in progress, run `quorumshift verify` to wait "
+        "for it"
+    )
     checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
 
 
@@ -219,14 +243,17 @@ def check_health(
     least = min((row.tolerance for row in found.path), default=None)
     count = len(found.path) - 1
     possible = found.decision is not PlanDecision.BLOCKED and count > 0
-    steps = f"possible in {count} step{'' if count == 1 else 's'}, tolerance never below {least}"
+    steps = (
+        f"possible in {count} step{'' if count == 1 else 's'}, with a minimum failure tolerance "
+        f"of {least}"
+    )
     if path:
         steps += ": " + ", ".join(row.step.kind for row in found.path if row.step)
     checks.require(
         possible,
         _HANDOVER,
         steps if possible else found.sentence,
-        "do what the sentence says; `quorumshift plan` shows more",
+        "fix the problem above. Run `quorumshift plan` for details",
     )
 
 
@@ -238,7 +265,11 @@ def check_voters(
     _zones(checks, facts, pending)
     found = facts[read_service].value
     if found is None:
-        why = pending.service or facts[read_service].unknown or because("there is no service")
+        why = (
+            pending.service
+            or facts[read_service].unknown
+            or because("the ECS service doesn't exist")
+        )
         checks.skip(why, _SPOT, _REBALANCING)
     elif expected.per_node:
         _spot_per_node(checks, facts)
@@ -254,15 +285,15 @@ def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
     """Check that a quorum survives the loss of any one zone."""
     seen = facts[read_observation].value
     if seen is None:
-        checks.skip(pending.deployment or because("the voters are not known"), _ZONES)
+        checks.skip(pending.deployment or because("the member list could not be read"), _ZONES)
         return
     running = facts[read_active].value or seen.busy
     if running:
-        checks.skip(because(f"deployment {running} moves the votes"), _ZONES)
+        checks.skip(because(f"deployment {running} is replacing the voters"), _ZONES)
         return
     placed = [node for node in seen.cluster.voters if node.task]
     if seen.cluster.declared or not placed or not all(node.zone for node in placed):
-        checks.skip(because("the zones of the voters are not known"), _ZONES)
+        checks.skip(because("the voters' Availability Zones are unknown"), _ZONES)
         return
     zones = Counter(node.zone for node in placed)
     needed = quorum(len(placed))
@@ -271,18 +302,18 @@ def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
         not crowded,
         _ZONES,
         ", ".join(f"{count} in {zone}" for zone, count in sorted(zones.items())),
-        f"the loss of {listed(crowded)} would cost the quorum: give the tasks subnets in three "
-        "zones, and replace one of these voters (`quorumshift replace`), or deploy again",
+        f"an outage in {listed(crowded)} would break the quorum. Use subnets in three zones, then "
+        "replace a voter in that zone (`quorumshift replace`) or redeploy",
     )
     if instances := Counter(node.instance for node in placed if node.instance):
         crowded = [one for one, count in instances.items() if len(placed) - count < needed]
         checks.require(
             not crowded,
             "instances",
-            f"{len(placed)} voters on {len(instances)}",
-            f"the loss of {listed(crowded)} would cost the quorum: add an instance, and replace "
-            "one of these voters (`quorumshift replace`). The placement constraint "
-            "distinctInstance keeps a service's tasks apart",
+            f"{len(placed)} voters on {counted(len(instances), 'instance')}",
+            f"losing {listed(crowded)} would break the quorum. Add an instance, then move a voter "
+            "to it with `quorumshift replace`. The distinctInstance placement constraint keeps a "
+            "service's tasks on separate instances",
         )
 
 
@@ -290,23 +321,22 @@ def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
     """Check that a quorum survives if AWS reclaims all Spot capacity."""
     providers = found.primary.providers if found.primary else found.providers
     if not providers.get(SPOT):
-        checks.ok(_SPOT, "no task runs on it")
+        checks.ok(_SPOT, "no tasks run on Fargate Spot")
         return
     base = found.primary.on_demand_base if found.primary else 0
     wanted = expected.raft.policy.wanted_voters(found.desired)
     voters = found.desired if wanted is None else wanted
     fix = (
-        f"have its owner give FARGATE a base of {voters} in its capacity provider strategy"
+        f"set the FARGATE base to {voters} in the service's capacity provider strategy"
         if expected.adopt.service
-        else f"set service.on_demand_base to {voters}, and create the service again"
+        else f"set service.on_demand_base to {voters} and recreate the service"
     )
     checks.require(
         base >= quorum(voters),
         _SPOT,
-        f"{base} tasks always run on demand, and {quorum(voters)} of {voters} voters are the "
-        "quorum",
-        f"AWS can take back all Spot capacity at once: {fix}, because a deployment keeps the "
-        "providers that the service has",
+        f"the on-demand base is {base}, and a quorum needs {quorum(voters)} of {voters} voters",
+        f"{fix}. AWS can reclaim all Spot capacity at once, and deployments don't change a "
+        "service's capacity providers",
     )
 
 
@@ -323,29 +353,30 @@ def _spot_per_node(checks: Checklist, facts: Facts) -> None:
     checks.require(
         len(services) - len(on_spot) >= needed,
         _SPOT,
-        f"{listed(on_spot)} may run on it" if on_spot else "no task runs on it",
-        f"AWS can take back all Spot capacity at once: run at least {needed} services on demand",
+        f"{listed(on_spot)} may run on Fargate Spot" if on_spot else "no tasks run on Fargate Spot",
+        f"run at least {needed} services on On-Demand capacity, because AWS can reclaim all Spot "
+        "capacity at once",
     )
 
 
 def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
     """Check that zone rebalancing is on exactly if votes are locked: then ECS moves no voter."""
     if not found.rebalancing:
-        checks.skip(because("ECS does not tell"), _REBALANCING)
+        checks.skip(because("ECS did not report the rebalancing setting"), _REBALANCING)
         return
     locked = expected.raft.reconcile
     wanted = "ENABLED" if locked else "DISABLED"
     reason = (
-        "votes are locked, so ECS only moves tasks without one, and fills a zone that was lost"
+        "Voters are locked, so ECS moves only non-voting tasks to refill a zone after an outage"
         if locked
-        else "with raft.reconcile = false votes are not locked, so ECS would end voters"
+        else "With raft.reconcile = false, voters aren't locked, so rebalancing could stop them"
     )
     checks.require(
         found.rebalancing == wanted,
         _REBALANCING,
         found.rebalancing,
-        f"`aws ecs update-service {expected.cli_options} --availability-zone-rebalancing "
-        f"{wanted}`: {reason}",
+        f"run `aws ecs update-service {expected.cli_options} --availability-zone-rebalancing "
+        f"{wanted}`. {reason}",
     )
 
 
@@ -353,7 +384,9 @@ def _least_tasks(expected: Expected) -> tuple[int, str]:
     """How many tasks the service must keep, and why."""
     least = expected.raft.minimum_voters if expected.configuration.counts_votes else 2
     return (
-        (1, "its node needs 1") if expected.per_node else (least, f"raft.minimum_voters is {least}")
+        (1, "each node's service needs 1 task")
+        if expected.per_node
+        else (least, f"raft.minimum_voters is {least}")
     )
 
 
@@ -365,17 +398,17 @@ def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
         checks.skip(facts[read_scaling].unknown, _FEWEST)
         return
     if fewest is None and not scaling.enabled:
-        checks.ok(_FEWEST, "the service does not scale by itself")
+        checks.ok(_FEWEST, "the service doesn't use auto scaling")
         return
     fewest = scaling.minimum if fewest is None else fewest
     where = "`aws application-autoscaling register-scalable-target --min-capacity`"
-    fix = where if expected.adopt.service else f"scaling.minimum, and {REDEPLOY}"
+    fix = where if expected.adopt.service else f"scaling.minimum, and {checks.redeploy}"
     checks.require(
         fewest >= least,
         _FEWEST,
-        f"scaling leaves {fewest}, and {rule}",
-        f"votes never go below the minimum, so ECS could not scale in: set at least {least} with "
-        f"{fix}",
+        f"the auto scaling minimum is {fewest}, and {rule}",
+        f"raise the minimum to at least {least} with {fix}. The required voters stay locked, so "
+        "ECS can't scale in any further",
     )
 
 
@@ -385,11 +418,16 @@ def _scheduled(checks: Checklist, expected: Expected, facts: Facts) -> None:
     if facts[read_scheduled].unknown:
         checks.skip(facts[read_scheduled].unknown, name)
     elif actions := facts[read_scheduled].value:
-        low = [f"{action} leaves {tasks}" for action, tasks in actions.items() if tasks < least]
+        low = [
+            f"{action} allows scaling in to {tasks}"
+            for action, tasks in actions.items()
+            if tasks < least
+        ]
         checks.require(
             not low,
             name,
-            f"{listed(low) or f'at least {min(actions.values())}'}; {rule}",
-            f"give it at least {least} (`aws application-autoscaling put-scheduled-action`), or "
-            "delete it: the Raft cluster's data is on its tasks",
+            f"{listed(low) or f'the lowest scheduled capacity is {min(actions.values())}'}; {rule}",
+            f"raise the scheduled action's capacity to at least {least} (`aws "
+            "application-autoscaling put-scheduled-action`), or delete the action. Scaling in "
+            "stops tasks that hold the cluster's data",
         )

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.doctor.checks import WARNING, Check, CheckState, Group
+from quorumshift.doctor.checks import DEFERRED, NOT_APPLICABLE, WARNING, Check, CheckState, Group
 from quorumshift.domain.data import to_json
-from quorumshift.domain.text import one_line
+from quorumshift.domain.text import counted, one_line
 from quorumshift.report.wrapping import folded
 
 _MARGIN = "(?:^|(?<=^  ))"
@@ -34,8 +34,10 @@ def as_json(groups: Sequence[Group]) -> dict[str, Any]:
 def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:
     """A line for each group and each check. A check that failed has its fix below. Neighbours with
     the same checks share their lines. ``brief``: only groups that fail or warn list their
-    checks."""
-    lines = []
+    checks, and routine skips are only counted."""
+    lines, omitted = [], []
+    if brief:
+        omitted, groups = _routine_summary(groups), _without_routine(groups)
     for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
         state, checks = same
         names = ", ".join(group.name for group in alike)
@@ -46,7 +48,7 @@ def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:
         lines += folded(f"{state.name:<4} ", names)
         for check in _gathered(checks):
             lines += _check(check)
-    return "\n".join([*lines, _total(groups)])
+    return "\n".join([*lines, *omitted, _total(groups)])
 
 
 def troubles(groups: Sequence[Group]) -> str:
@@ -54,7 +56,30 @@ def troubles(groups: Sequence[Group]) -> str:
     checks = (one for group in groups for one in group.checks)
     bad = (one for one in checks if one.state is CheckState.FAIL or one.seen.startswith(WARNING))
     lines = [line for one in bad for line in _check(one)]
-    return "\n".join([f"doctor: {_total(groups)}", *lines])
+    return "\n".join([f"doctor: {_total(_without_routine(groups))}", *lines])
+
+
+def _is_routine(check: Check) -> bool:
+    """Whether a check was skipped only because there is nothing to check, or nothing yet."""
+    return check.state is CheckState.SKIP and check.seen.startswith((NOT_APPLICABLE, *DEFERRED))
+
+
+def _without_routine(groups: Sequence[Group]) -> list[Group]:
+    return [
+        Group(group.name, checks)
+        for group in groups
+        if (checks := tuple(itertools.filterfalse(_is_routine, group.checks)))
+    ]
+
+
+def _routine_summary(groups: Sequence[Group]) -> list[str]:
+    reasons = Counter(check.seen for group in groups for check in filter(_is_routine, group.checks))
+    notes = [
+        f"{counted(reasons[why], 'check')} deferred, {why}" for why in DEFERRED if reasons[why]
+    ]
+    if unused := sum(count for why, count in reasons.items() if why not in DEFERRED):
+        notes.append(f"{counted(unused, 'check')} not applicable (use --all to list every check)")
+    return [line for note in notes for line in folded("", note)]
 
 
 def _total(groups: Sequence[Group]) -> str:
@@ -68,7 +93,8 @@ def _summary(checks: Sequence[Check]) -> str:
     passed = f"{len(checks) - len(reasons)} OK"
     if not reasons:
         return passed
-    why = min(reasons, key=lambda reason: not reason.startswith("not allowed"))
+    reasons.sort(key=lambda reason: not reason.startswith("not allowed"))
+    why = "; ".join(dict.fromkeys(reasons))
     return why if len(reasons) == len(checks) else f"{passed}, {len(reasons)} SKIP ({why})"
 
 

@@ -11,7 +11,6 @@ from typing import Any
 
 from quorumshift.adapters.aws.client import every
 from quorumshift.doctor.checks import (
-    REDEPLOY,
     WARNING,
     Checklist,
     Fact,
@@ -159,8 +158,9 @@ def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
     for result in results:
         if (result.get("OrganizationsDecisionDetail") or {}).get("AllowedByOrganizations") is False:
             raise Unknown(
-                f"{WARNING}a policy of your organisation may deny {permission.action}; IAM does "
-                "not say whether that is for a condition which it could not simulate"
+                f"{WARNING}an AWS Organizations policy may deny {permission.action}. The IAM "
+                "simulator doesn't report whether the denial comes from a condition that it "
+                "couldn't evaluate"
             )
         on_each = result.get("ResourceSpecificResults") or [
             {
@@ -251,14 +251,14 @@ def check_roles(
         if kind not in facts[read_roles]:
             checks.skip(_why(not_yet, adopted.get(kind, ""), kind), name)
             continue
-        fix = f"correct [adopt], or {REDEPLOY}"
-        role = checks.value(facts[read_roles][kind], name, "it does not exist", fix)
+        fix = f"correct [adopt], or {checks.redeploy}"
+        role = checks.value(facts[read_roles][kind], name, "IAM role not found", fix)
         if role is not None:
             checks.require(
                 service in role.trusts,
                 name,
-                f"{role.name}, assumed by {listed(role.trusts) or 'nobody'}",
-                f"let {service} assume it: `aws iam update-assume-role-policy`",
+                f"{role.name} trusts {listed(role.trusts) or 'no AWS service'}",
+                f"add {service} to the role's trust policy (`aws iam update-assume-role-policy`)",
             )
     of_hooks = {kind: f"{kind} role may call the hooks" for kind in callers}
     for kind, name in (simulated | of_hooks).items():
@@ -268,15 +268,17 @@ def check_roles(
 def _why(not_yet: str, adopted: str, kind: str) -> str:
     if not_yet and not adopted:
         return not_yet
-    where = "what deploys the service" if kind == "deployment" else "the task definition"
-    return because(f"{where} names none, or is not known")
+    where = ("the deployment configuration") if kind == "deployment" else "the task definition"
+    return because(f"{where} doesn't specify this role or could not be read")
 
 
 def _simulated(
     checks: Checklist, name: str, denied: Fact[tuple[str, ...]] | None, pending: PendingStacks
 ) -> None:
     if denied is None:
-        why = pending.deployment or because("the role, or what it must be allowed, is not known")
+        why = pending.deployment or because(
+            "the role or its required permissions could not be determined"
+        )
         checks.skip(why, name)
     elif denied.value is None:
         checks.skip(denied.unknown or because("the role does not exist"), name)
@@ -284,7 +286,7 @@ def _simulated(
         checks.require(
             not denied.value,
             name,
-            "; ".join(denied.value) or "by its policies, as IAM simulates them",
-            f"allow it in the role's policy, or {REDEPLOY}; a permissions boundary or the "
-            "organisation may deny it too",
+            "; ".join(denied.value) or "allowed, according to the IAM policy simulator",
+            f"allow the action in the role's policy, or {checks.redeploy}. Also check for a "
+            "permissions boundary or AWS Organizations policy that denies it",
         )

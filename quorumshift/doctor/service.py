@@ -15,7 +15,6 @@ from quorumshift.adapters.aws.ecs.instances import EcsInstances
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base, record_of_replacement
 from quorumshift.config.service import looks_secret
 from quorumshift.doctor.checks import (
-    REDEPLOY,
     Checklist,
     PendingStacks,
     Unknown,
@@ -42,8 +41,9 @@ FARGATE_SECONDS = 30
 """The stop timeout of a container that names none (Amazon ECS API Reference,
 ContainerDefinition)."""
 _LONG_ARN = (
-    'give it a long ARN, which ends no task (Amazon ECS Developer Guide, "Migrate an Amazon ECS '
-    'short service ARN to a long ARN"): our roles name that one, and ECS tags no other'
+    "migrate the service to the long ARN format, which quorumshift's IAM roles and ECS tagging "
+    'require. No tasks are stopped. See "Migrate an Amazon ECS short service ARN to a long ARN" '
+    "in the Amazon ECS Developer Guide"
 )
 _MOST_PORTS = 10
 """The most ports that a result lists: a container may map a whole range."""
@@ -220,7 +220,7 @@ def read_definition(aws: Aws) -> Definition | None:
     that was deregistered, and one that was deleted while tasks run it."""
     service = aws[read_service].value
     if service is None or service.primary is None:
-        raise Unknown(because("nothing serves"))
+        raise Unknown(because("the service has no primary task set or deployment"))
     answer = aws("ecs").describe_task_definition(taskDefinition=service.primary.definition)
     found = answer["taskDefinition"]
     return _parse_definition(found) if found.get("status", "ACTIVE") == "ACTIVE" else None
@@ -318,25 +318,32 @@ def check_service(
 ) -> None:
     """Check cluster, service and task definition. An adopted service need not match ``[service]``,
     which then only describes its tasks for rehearsals."""
-    names, adopt, fix = expected.names, expected.adopt, f"correct [names], or {REDEPLOY}"
-    missing = f"there is no active cluster {names.cluster}"
+    names, adopt, fix = expected.names, expected.adopt, f"correct [names], or {checks.redeploy}"
+    missing = f"ECS cluster {names.cluster} is missing or inactive"
     not_yet = "" if adopt.cluster else pending.service
     cluster = checks.value(facts[read_cluster], "cluster", missing, fix, not_yet)
     if cluster is not None:
         checks.ok("cluster", f"{names.cluster} is {cluster.status}")
     name = expected.ecs_service
-    missing = f"there is no active service {name} in {names.cluster}"
+    missing = f"ECS service {name} is missing or inactive in cluster {names.cluster}"
     if expected.per_node:
-        fix = "correct cluster.services or names.cluster: all services must be in one ECS cluster"
+        fix = (
+            "correct cluster.services or names.cluster. All services must be in the same ECS "
+            "cluster"
+        )
     of_service = pending.deployment if expected.configuration.created_for_ecs else pending.service
     not_yet = "" if adopt.service else of_service
     found = checks.value(facts[read_service], "service", missing, fix, not_yet)
     if found is None:
-        checks.skip(because(f"the service {name} is not known"), *_IN_SERVICE)
+        checks.skip(because(f"ECS service {name} is missing or unreadable"), *_IN_SERVICE)
     else:
         checks.ok("service", f"{name} is {found.status}")
         if found.short_arn:
-            checks.fail("ARN of the service", "it does not name the cluster", _LONG_ARN)
+            checks.fail(
+                "ARN of the service",
+                "the service uses the short ARN format, which omits the cluster name",
+                _LONG_ARN,
+            )
         _service(checks, expected, found, cluster)
     _definition(checks, expected, facts)
 
@@ -346,17 +353,22 @@ def _service(
 ) -> None:
     controller = expected.engine.controller
     moves = expected.engine.takes_over(expected, found.controller)
-    next_step = f"; deploy the stack {expected.names.root}-deployment, then `quorumshift deploy`"
+    next_step = (
+        f"; deploy the {expected.names.root}-deployment stack, then run `quorumshift deploy`"
+    )
     checks.require(
         moves or found.controller == controller,
         "controller",
-        found.controller + (f"{next_step} gives the service to {controller}" if moves else ""),
+        found.controller
+        + (f"{next_step} to switch the controller to {controller}" if moves else ""),
         expected.engine.controller_fix(expected, found.controller),
     )
     if not expected.per_node and expected.configuration.counts_votes:
         _count(checks, expected, found)
     if not moves and found.controller != controller:
-        checks.skip(because(f"its controller is not {controller}"), *_IN_SERVICE[2:])
+        checks.skip(
+            because(f"the service's deployment controller is not {controller}"), *_IN_SERVICE[2:]
+        )
         return
     _steady(checks, found)
     _providers(checks, expected, found, cluster)
@@ -365,7 +377,8 @@ def _service(
         _reads_keys(platform),
         "platform version",
         platform or "LATEST",
-        "use LATEST, or 1.4.0 or newer: older ones cannot read one key of a JSON secret",
+        "use LATEST, or 1.4.0 or later. Older platform versions can't read individual keys from "
+        "a JSON secret",
         lenient=expected.in_place,
     )
 
@@ -378,10 +391,10 @@ def _count(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
         tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
         "desired count",
         f"{counted(found.desired, 'task')} ({expected.service.desired_count} in the configuration)"
-        + ("" if later is None else f"; {later} again when a node has been replaced"),
-        f"set it to 3, 5, 7 or 9, with `aws ecs update-service {expected.cli_options} "
-        "--desired-count` or the limits of the scaling: fewer than 3 survive no failure, and an "
-        "even number survives no more failures than one task less",
+        + ("" if later is None else f"; returns to {later} after the node replacement"),
+        "set the desired count to 3, 5, 7 or 9 with `aws ecs update-service "
+        f"{expected.cli_options} --desired-count`, or adjust the auto scaling limits. Fewer than "
+        "3 nodes can't survive a failure, and an even count adds no fault tolerance",
     )
 
 
@@ -390,18 +403,18 @@ def _steady(checks: Checklist, found: ServiceFacts) -> None:
     if primary is None:
         checks.fail(
             "steady",
-            "it has no primary task set",
-            "read the service's events in the console: a service under CODE_DEPLOY gets its first "
-            "task set when it is created",
+            "the service has no primary task set",
+            "check the service's events in the ECS console. A CODE_DEPLOY service should get its "
+            "first task set when it's created",
         )
         return
     checks.require(
         primary.steady and primary.running >= primary.wanted,
         "steady",
-        f"{primary.running} of {primary.wanted} tasks run, "
+        f"{primary.running} of {primary.wanted} tasks running, "
         f"{'STEADY_STATE' if primary.steady else 'STABILIZING'}",
-        "wait, or find out why tasks stop: events in `aws ecs describe-services`, stoppedReason in "
-        "`aws ecs describe-tasks`",
+        "wait for the service to stabilize. If tasks keep stopping, check the events in `aws ecs "
+        "describe-services` and stoppedReason in `aws ecs describe-tasks`",
     )
 
 
@@ -416,15 +429,15 @@ def _providers(
     wanted = {one: weight for one, weight in expected.service.capacity_providers.items() if weight}
     if unknown:
         fix = f"add {listed(unknown)} to the cluster (`aws ecs put-cluster-capacity-providers`)"
-        checks.fail(name, f"{shown}; the cluster has no {listed(unknown)}", fix)
+        checks.fail(name, f"{shown}; {listed(unknown)} is not associated with the ECS cluster", fix)
         return
     checks.require(
         expected.adopt.service or (_same(has, wanted) and base == expected.service.on_demand_base),
         name,
         shown,
-        f"the configuration says {_shown(wanted, expected.service.on_demand_base)}: correct "
-        "service.capacity_providers and on_demand_base, or create the service again; a deployment "
-        "keeps the providers that the service has",
+        f"the configuration file specifies {_shown(wanted, expected.service.on_demand_base)}. "
+        "Correct service.capacity_providers and on_demand_base, or recreate the service. "
+        "Deployments don't change a service's capacity providers",
     )
 
 
@@ -438,7 +451,7 @@ def _shown(providers: Mapping[str, int], base: int) -> str:
     """Format a capacity provider strategy: ``FARGATE_SPOT 1, after 3 on demand``."""
     weights = ((name, weight) for name, weight in sorted(providers.items()) if weight)
     text = ", ".join(f"{name} {weight}" for name, weight in weights)
-    return f"{text}, after {base} on demand" if base else text
+    return (f"{text}, with an on-demand base of {base}") if base else text
 
 
 def _reads_keys(platform: str) -> bool:
@@ -451,9 +464,9 @@ def _reads_keys(platform: str) -> bool:
 def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
     name = "task definition"
     if facts[read_service].value is None:
-        checks.skip(because("the service is not known"), name, *_IN_DEFINITION)
+        checks.skip(because("the ECS service is missing or unreadable"), name, *_IN_DEFINITION)
         return
-    missing, fix = "the one that serves was deregistered or deleted", "deploy an active revision"
+    missing, fix = ("the running revision was deregistered or deleted"), "deploy an active revision"
     found = checks.value(facts[read_definition], name, missing, fix)
     if found is None:
         checks.skip(because("the task definition could not be read"), *_IN_DEFINITION)
@@ -466,21 +479,23 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
         found.network_mode in modes and has_family == family,
         name,
         f"{found.short}, network mode {found.network_mode}",
-        f"it must be of the family {family}, in network mode {' or '.join(modes)}: correct "
-        "names.family, or register and deploy such a revision",
+        f"expected family {family} and network mode {' or '.join(modes)}. Correct names.family, "
+        "or register and deploy a matching revision",
     )
     wanted, container = expected.service.container, found.deployed(expected)
     has = listed(one.name for one in found.containers)
     checks.require(
         container is not None,
         "container",
-        container.name if container else f"it has {has}",
-        f"correct service.container, or register a revision with a container {wanted}"
+        container.name if container else f"not found; the task definition contains {has}",
+        f"correct service.container, or register a revision with a container named {wanted}"
         if first
-        else "add the name of the one that runs the server to cluster.other_containers",
+        else "add the server container's name to cluster.other_containers",
     )
     if container is None:
-        checks.skip(because(f"there is no container {wanted}"), *_IN_DEFINITION[1:])
+        checks.skip(
+            because(f"the task definition has no container named {wanted}"), *_IN_DEFINITION[1:]
+        )
     else:
         _container(checks, expected, facts, found, container)
 
@@ -490,13 +505,14 @@ def _container(
 ) -> None:
     _mapped(checks, expected, facts, found)
     node = found.running_raft(expected.raft_ports, container.name) or container
-    of_node = "" if node is container else f" of {node.name}"
+    of_node = "" if node is container else (f" for {node.name}")
     _stop_timeout(checks, expected, node, of_node)
     if node.optional:
         checks.advise(
             False,
             "essential",
-            f"the task goes on without {node.name}, so ECS does not replace a voter that has died",
+            f"container {node.name} isn't essential, so ECS won't replace the task if the server "
+            "crashes",
             f"register and deploy a revision in which {node.name} is essential",
             lenient=expected.in_place,
         )
@@ -512,19 +528,26 @@ def _mapped(checks: Checklist, expected: Expected, facts: Facts, found: Definiti
     served = () if expected.in_place else (service.port, service.health[0])
     needed = {*served, *expected.raft_ports}
     lacking, shown = needed - mapped, mapped if len(mapped) <= _MOST_PORTS else mapped & needed
-    seen = f"maps {numbers(shown) or 'none'}" + (f", not {numbers(lacking)}" if lacking else "")
+    seen = (f"the task definition maps {numbers(shown) or 'no ports'}") + (
+        f" (missing {numbers(lacking)})" if lacking else ""
+    )
     targets = primary.target_ports if primary and expected.has_load_balancer else ()
     if len(targets) > 1:
         checks.fail(
             "ports",
-            f"the tasks are in {len(targets)} target groups, and a deployment moves one",
+            f"the tasks are registered in {len(targets)} target groups, but a deployment can "
+            "shift traffic for only one",
             SECOND_SERVICE,
         )
     elif targets and service.port not in targets:
-        seen = f"the load balancer talks to {targets[0]}, not to {service.port}"
+        seen = (
+            f"the load balancer forwards to port {targets[0]}, but service.port is {service.port}"
+        )
         checks.fail("ports", seen, f"set service.port = {targets[0]}")
     elif lacking and expected.adopt.service and (service.port in mapped or expected.in_place):
-        checks.skip(f"{seen}; the group Raft shows whether the nodes answer there", "ports")
+        checks.skip(
+            f"{seen}. The Raft checks show whether the nodes respond on those ports", "ports"
+        )
     else:
         fix = "correct the ports in [service] and [raft], or register a revision that maps them"
         checks.require(not lacking, "ports", seen, fix)
@@ -537,9 +560,10 @@ def _stop_timeout(checks: Checklist, expected: Expected, node: Container, whose:
     checks.advise(
         timeout >= wanted,
         "stop timeout",
-        f"{timeout} s{whose}; a leader needs {DEPARTURE_SECONDS} s to hand over and be removed",
-        f"register and deploy a revision with stopTimeout {wanted}: otherwise AWS kills a node "
-        "that still votes",
+        f"{timeout} s{whose} (a leader needs {DEPARTURE_SECONDS} s to transfer leadership and "
+        "leave the cluster)",
+        f"register and deploy a revision with stopTimeout {wanted}, so that ECS doesn't kill a "
+        "node while it's still a voter",
         lenient=expected.in_place,
     )
 
@@ -560,9 +584,9 @@ def _secrets(
         f"{listed(plain)} in plain text"
         if plain
         else f"none in plain text, {len(container.secrets)} by reference",
-        "change the value, because everybody who may describe task definitions can read it; put "
-        f"the new one into Secrets Manager, name it in {where}, and register a revision. If it is "
-        "no secret, name it in service.not_secret",
+        "rotate the secret, because anyone who can describe task definitions can read it. Store "
+        f"the new value in Secrets Manager, reference it in {where}, and register a new revision. "
+        "If the variable isn't a secret, add it to service.not_secret",
         lenient=expected.in_place,
     )
 
@@ -573,9 +597,9 @@ def _variables(checks: Checklist, expected: Expected, container: Container) -> N
     checks.require(
         not wrong,
         "variables",
-        f"{listed(wrong)} is not what {expected.dialect.name} needs"
+        f"{listed(wrong)} is missing or has the wrong value for {expected.dialect.name}"
         if wrong
-        else "as the Raft dialect needs them",
-        f"register a revision with {listed(f'{name}={wanted[name]}' for name in wrong)}: otherwise "
-        "green's nodes vote by themselves, and the deployment is refused",
+        else "all required environment variables are set",
+        f"register a revision with {listed(f'{name}={wanted[name]}' for name in wrong)}. "
+        "Otherwise, green nodes would become voters automatically, so the deployment is rejected",
     )

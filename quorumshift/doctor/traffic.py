@@ -249,7 +249,7 @@ def check_traffic(
     balancer = checks.value(
         facts[read_balancer],
         "load balancer",
-        f"there is no {adopt.load_balancer or names.balancer}",
+        f"{adopt.load_balancer or names.balancer} not found",
         _CORRECT,
         "" if adopt.load_balancer else pending.service,
     )
@@ -258,8 +258,8 @@ def check_traffic(
             balancer.state == "active" and balancer.kind == "application",
             "load balancer",
             f"{balancer.kind}, {balancer.scheme}, {balancer.state}",
-            "wait until it is active; it must be an Application Load Balancer, because traffic "
-            "cannot move in steps behind a Network Load Balancer",
+            "use an Application Load Balancer, and wait until it's active. Traffic can't be "
+            "shifted gradually with a Network Load Balancer",
         )
         if not adopt.load_balancer:
             _scheme(checks, expected, balancer.scheme)
@@ -267,13 +267,17 @@ def check_traffic(
     groups = checks.value(
         facts[read_targets],
         "target groups",
-        f"{blue} and {green} do not both exist",
+        f"target group {blue} or {green} not found",
         _CORRECT,
         "" if adopt.blue_target_group else pending.service,
     )
     _listeners(checks, expected, facts, groups or (), pending)
     if groups is None:
-        checks.skip(because("the target groups are not known"), "health check", "healthy targets")
+        checks.skip(
+            because("the target groups are missing or unreadable"),
+            "health check",
+            "healthy targets",
+        )
         return
     _groups(checks, expected, groups)
     _healthy(checks, groups, facts[read_service].value)
@@ -286,9 +290,9 @@ def _scheme(checks: Checklist, expected: Expected, scheme: str) -> None:
         checks.fail(
             "scheme",
             f"the load balancer is {scheme}",
-            f"set load_balancer.internal = {str(internal).lower()}, or create a second service "
-            "beside this one and move to it (docs/blue-green/adopting.md): a scheme cannot be "
-            "changed",
+            "a load balancer's scheme can't be changed. Set load_balancer.internal = "
+            f"{str(internal).lower()}, or create a second ECS service and migrate to it "
+            "(docs/blue-green/adopting.md)",
         )
 
 
@@ -301,7 +305,7 @@ def _listeners(
 ) -> None:
     listeners = facts[read_listeners].value
     if facts[read_balancer].value is None or listeners is None:
-        why = facts[read_listeners].unknown or because("the load balancer is not known")
+        why = facts[read_listeners].unknown or because("the load balancer is missing or unreadable")
         checks.skip(why, _PRODUCTION, _TEST)
         return
     known = {one.arn: one.name for one in groups}
@@ -314,8 +318,10 @@ def _listeners(
             checks.skip(pending.service, name)
         elif found is None:
             ports = ", ".join(str(one.port) for one in listeners)
-            others = f"the listeners are on {ports}" if ports else "there are no listeners"
-            checks.fail(name, f"none on port {port}; {others}", _CORRECT)
+            others = (
+                (f"found listeners on {ports}") if ports else ("the load balancer has no listeners")
+            )
+            checks.fail(name, f"no listener on port {port}; {others}", _CORRECT)
         elif fix := _wrong_protocol(expected, name == _TEST, found):
             checks.fail(name, f"{found.protocol} on port {found.port}", fix)
         else:
@@ -348,13 +354,13 @@ def _wrong_protocol(expected: Expected, is_test: bool, found: Listener) -> str:
         return ""
     if wanted == "HTTPS":
         return (
-            f"{_CORRECT}; if it should speak HTTP, which everybody on the way can read and change, "
-            "set load_balancer.plain_http = true"
+            f"{_CORRECT}. To use unencrypted HTTP, which can be read and modified in transit, set "
+            "load_balancer.plain_http = true"
         )
     if is_test or not expected.adopt.production_listener:
         return (
-            "remove load_balancer.plain_http and give load_balancer.host, or deploy the stack "
-            "again: the hooks would send HTTP requests to it"
+            "remove load_balancer.plain_http and set load_balancer.host, or redeploy the stack. "
+            "Otherwise, the hooks will send plain HTTP to this listener"
         )
     return ""
 
@@ -407,35 +413,48 @@ def _listener(
         for arn, weight in sorted(used.items())
     )
     seen = f"port {found.port} → {shown or 'nothing'}"
-    action = "its rule" if by_rule else "its default action"
-    forward = f"let {action} forward to the target group that serves, with weight 100"
-    other, remove = "one of its rules", "delete the rule (`aws elbv2 delete-rule`)"
+    action = ("the listener rule") if by_rule else ("the listener's default action")
+    forward = f"set {action} to forward to the live target group with weight 100"
+    other, remove = ("a listener rule"), "delete the rule (`aws elbv2 delete-rule`)"
     if by_rule:
-        other, remove = "another rule or the default action", "let only one forward there"
+        other, remove = (
+            "another rule or the default action",
+            ("keep only one rule that forwards to these target groups"),
+        )
     ruled = listed(known[arn] for arn in found.ruled & known.keys())
     if ruled and not by_rule and not used.keys() & known.keys():
-        checks.fail(name, f"{seen}; only its rules forward to {ruled}", SHARED_LISTENER)
+        checks.fail(name, f"{seen}; only non-default rules forward to {ruled}", SHARED_LISTENER)
     elif foreign:
-        fix = f"{forward}: a deployment fails if a listener uses a group that is not one of the two"
+        fix = (
+            f"{forward}. Deployments fail if a listener uses a target group other than blue or "
+            "green"
+        )
         checks.fail(name, seen, fix)
     elif ruled:
         checks.fail(
             name,
             f"{seen}; {other} forwards to {ruled}",
-            f"{remove}: a deployment only changes {action}, so "
-            "users whom the rule sends would reach an empty group",
+            f"{remove}. Deployments update only {action}, so requests that match the extra rule "
+            "would reach an empty target group",
         )
     elif not used or (len(used) > 1 and not shifting):
-        checks.fail(name, seen, f"{forward}: no deployment is shifting its traffic")
+        checks.fail(name, seen, f"{forward}. No deployment is shifting this listener's traffic")
     elif idle:
         checks.fail(
             name,
-            f"{seen}; {listed(idle)} has no healthy target, so requests are answered with 503",
-            f"{forward}; if no group has healthy targets, see healthy targets below",
+            f"{seen}; {listed(idle)} has no healthy targets, so requests fail with HTTP 503",
+            f'{forward}. If neither group has healthy targets, see the "healthy targets" check '
+            "below",
         )
     elif found.sticky:
-        fix = "set the stickiness of its forward action to 1 second (`aws elbv2 modify-listener`)"
-        checks.fail(name, f"{seen}, sticky to the group", f"{fix}: it keeps users on blue")
+        fix = (
+            "set the forward action's stickiness duration to 1 second (`aws elbv2 modify-listener`)"
+        )
+        checks.fail(
+            name,
+            f"{seen}, with target group stickiness",
+            f"{fix}. A longer duration keeps clients on the blue tasks",
+        )
     else:
         checks.ok(name, seen)
 
@@ -445,8 +464,9 @@ def _groups(checks: Checklist, expected: Expected, groups: Sequence[TargetGroup]
     checks.require(
         not bad,
         "target groups",
-        "; ".join(f"{one.name} of type {one.kind}, port {one.port}" for one in groups),
-        "create new ones of type ip, which tasks in awsvpc mode need: the type cannot be changed",
+        "; ".join(f"{one.name} has target type {one.kind}, port {one.port}" for one in groups),
+        "create new target groups with target type ip, which awsvpc tasks require. An existing "
+        "group's type can't be changed",
     )
     _protocol(checks, expected, groups)
     delay = expected.load_balancer.deregistration_delay_seconds
@@ -456,8 +476,9 @@ def _groups(checks: Checklist, expected: Expected, groups: Sequence[TargetGroup]
             one.delay <= delay or bool(expected.adopt.blue_target_group),
             f"deregistration delay of {one.name}",
             f"{one.delay} s",
-            f"set deregistration_delay.timeout_seconds to {delay}, as the configuration says (`aws "
-            "elbv2 modify-target-group-attributes`): blue's last users wait that long",
+            f"set deregistration_delay.timeout_seconds to {delay} to match the configuration file "
+            "(`aws elbv2 modify-target-group-attributes`). This is how long connections to the "
+            "blue tasks take to drain",
         )
 
 
@@ -467,9 +488,10 @@ def _protocol(checks: Checklist, expected: Expected, groups: Sequence[TargetGrou
     if wrong := [one for one in groups if (one.protocol != "HTTP1") != grpc]:
         checks.fail(
             "protocol version",
-            "; ".join(f"{one.name} speaks {one.protocol}" for one in wrong),
-            f"set load_balancer.grpc = {str(not grpc).lower()}, or use other target groups: the "
-            f"hooks send {'gRPC' if grpc else 'HTTP/1.1'}, and a group's version cannot be changed",
+            "; ".join(f"{one.name} uses {one.protocol}" for one in wrong),
+            f"set load_balancer.grpc = {str(not grpc).lower()}, or use different target groups. "
+            f"The hooks send {'gRPC' if grpc else 'HTTP/1.1'}, and a target group's protocol "
+            "version can't be changed",
         )
 
 
@@ -477,7 +499,7 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
     name = f"health check of {group.name}"
     # ECS registers each task with its container's port, whatever the group's own port is.
     has = str(expected.service.port) if group.health_port == "traffic-port" else group.health_port
-    seen = f"{group.health_path} on {has}"
+    seen = f"{group.health_path} on port {has}"
     port, path = expected.service.health
     otherwise = ", or correct service.health_path and service.health_port"
     if group.protocol == "GRPC":
@@ -494,8 +516,8 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
         (group.health_path, has) == (path, str(port)),
         name,
         seen,
-        f"set it to {path} on {port} (`aws elbv2 modify-target-group --health-check-path … "
-        f"--health-check-port …`){otherwise}",
+        f"set the health check to {path} on port {port} (`aws elbv2 modify-target-group "
+        f"--health-check-path … --health-check-port …`){otherwise}",
     )
 
 
@@ -506,16 +528,16 @@ def _foreign_health_check(
     expecting 200 to 299. If the check is of another kind, the two may differ."""
     ours = expected.service.health
     if group.health_secured:
-        how, fits = "by HTTPS", ours[0] != port
+        how, fits = ("over HTTPS"), ours[0] != port
     else:
-        how = f"for {group.health_codes}"
+        how = f"expecting {group.health_codes}"
         fits = passes_success(group.health_codes) or ours != (port, group.health_path)
     checks.require(
         fits,
         f"health check of {group.name}",
-        f"{group.health_path} on {port}, {how}",
-        "set service.health_path and service.health_port to where a task answers plain HTTP with "
-        "200 to 299: the hooks request that",
+        f"{group.health_path} on port {port}, {how}",
+        "point service.health_path and service.health_port at a plain HTTP endpoint that returns "
+        "200 to 299. The hooks use it to check each task",
     )
 
 
@@ -525,14 +547,14 @@ def _healthy(
     """Check the targets' health. Only one group serves; the other is empty between deployments."""
     name = "healthy targets"
     if service is None:
-        checks.skip(because("the service is not known"), name)
+        checks.skip(because("the ECS service is missing or unreadable"), name)
         return
     if service.primary is None or service.primary.running < service.desired:
         checks.skip(because("not all tasks are running"), name)
         return
     healthy = max((one.healthy for one in groups), default=0)
     failing = [
-        f"{address} of {one.name} is {state}"
+        f"{address} in {one.name} is {state}"
         for one in groups
         for address, state in one.targets.items()
         if state.split(":")[0] not in _NOT_FAILING
@@ -541,8 +563,7 @@ def _healthy(
         healthy >= service.desired and not failing,
         name,
         f"{healthy} of {service.desired}" + (f"; {listed(failing)}" if failing else ""),
-        "find out why the health check fails: its path, its port, the security groups above, or "
-        "the task's log",
+        "check the health check's path and port, the security groups, and the task's log",
     )
 
 
@@ -552,7 +573,7 @@ def check_setup_listeners(
     """Check that an engine's setup names the configured listeners."""
     listeners = facts[read_listeners].value
     if listeners is None:
-        checks.skip(because("the listeners are not known"), name)
+        checks.skip(because("the listeners are missing or unreadable"), name)
         return
     ports = expected.load_balancer.listener_port, expected.load_balancer.test_listener_port
     both = {"production": setup.production, "test": setup.test}.items()
@@ -563,12 +584,14 @@ def check_setup_listeners(
         if not has:
             wrong.append(f"no {kind} listener")
         elif wanted is None or has != {wanted.arn}:
-            wrong.append(f"the {kind} listener is not the one on port {port}")
+            wrong.append(
+                f"the {kind} listener doesn't match the configured listener on port {port}"
+            )
     checks.require(
         not wrong,
         name,
         "; ".join(wrong) or f"production {ports[0]}, test {ports[1]}",
-        f"{fix}; the hook AfterAllowTestTraffic needs a test listener of its own",
+        f"{fix}. The AfterAllowTestTraffic hook needs a separate test listener",
     )
 
 
@@ -578,12 +601,12 @@ def check_setup_targets(
     """Check that an engine's setup names the configured target groups."""
     targets = facts[read_targets].value
     if targets is None:
-        checks.skip(because("the target groups are not known"), name)
+        checks.skip(because("the target groups are missing or unreadable"), name)
         return
     names = frozenset(one.name for one in targets)
     checks.require(
         setup.targets == names,
         name,
         listed(setup.targets) or "none",
-        f"they must be {listed(names)}: correct [adopt], or {fix}",
+        f"expected target groups {listed(names)}. Correct [adopt], or {fix}",
     )

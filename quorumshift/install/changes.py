@@ -52,13 +52,16 @@ class StackEnding(StrEnum):
     UNDONE = "undone"
 
 
-def changes_text(changes: Sequence[ResourceChange], width: int) -> str:
+def changes_text(
+    changes: Sequence[ResourceChange], width: int, *, keeps_stack: bool = False
+) -> str:
     """For each stack and action a count by type. A resource that goes or is replaced while its
-    stack stays is named, because it may hold data."""
+    stack stays is named, because it may hold data. ``keeps_stack``: this is an update, even if
+    it only removes resources."""
     lines = []
     for stack in dict.fromkeys(one.stack for one in changes):
         its = [one for one in changes if one.stack == stack]
-        whole = all(one.action is Action.REMOVE for one in its)
+        whole = not keeps_stack and all(one.action is Action.REMOVE for one in its)
         lines.append(f"stack {stack}")
         for action in Action:
             some = [one for one in its if one.action is action]

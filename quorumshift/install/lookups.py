@@ -60,5 +60,5 @@ def _revisions(ecs: Any, configuration: Configuration) -> Iterator[str]:
     for names in chunks(configuration.ecs_services, 10):
         services = ecs.describe_services(cluster=cluster, services=names)["services"]
         if missing := set(names) - {service["serviceName"] for service in services}:
-            raise ObservationFailed(f"the cluster {cluster} has no service {min(missing)}")
+            raise ObservationFailed(f"ECS service {min(missing)} not found in cluster {cluster}")
         yield from (service["taskDefinition"] for service in services)

@@ -20,23 +20,27 @@ def obstacles(
     names = written.names
     if own and own.by_guard != names.by_guard and own.store != names.store:
         yield (
-            f"With this names.by_guard the guard would lose its records; set it to "
+            "Changing names.by_guard would lose the guard's stored records. Set it back to "
             f"{str(own.by_guard).lower()}."
         )
     if own and own.by_region != names.by_region:
         yield (
-            "With this names.by_region the guard's dashboard and GitHub's role would get other "
-            f"names; set it to {str(own.by_region).lower()}."
+            "Changing names.by_region would rename the guard's dashboard and the GitHub Actions "
+            f"role. Set it back to {str(own.by_region).lower()}."
         )
     for other in (one for one in guards if one.name != names.root):
         if other.covers(names.cluster, written.ecs_services):
             yield (
-                f"The guard {other.name} has {other.place} already, and two would release nodes "
-                f"together. Set service.name to {other.name} to update that one."
+                f"Guard {other.name} already protects {other.place}, and two guards could unlock "
+                "different nodes at the same time. To update the existing guard, set "
+                f"service.name to {other.name}."
             )
         elif other.store == names.store:
             fix = "Choose another service.name" if names.by_guard else "Set names.by_guard = true"
-            yield f"The guard {other.name} has a table and a log named after {names.store}. {fix}."
+            yield (
+                f"Guard {other.name} already uses the name {names.store} for its DynamoDB table "
+                f"and log group. {fix}."
+            )
 
 
 def taken_dashboard(cloudwatch: Any, names: Names, region: str) -> str:
@@ -48,4 +52,7 @@ def taken_dashboard(cloudwatch: Any, names: Names, region: str) -> str:
     except (ClientError, Transient):
         return ""
     fix = "Choose another service.name" if names.by_region else "Set names.by_region = true"
-    return f"The account has a dashboard {name} already, and all regions share that name. {fix}."
+    return (
+        f"A CloudWatch dashboard named {name} already exists, and dashboard names must be unique "
+        f"across regions. {fix}."
+    )

@@ -35,5 +35,5 @@ def _why(look: Look, tasks: Collection[str]) -> str:
     try:
         lost = [node.address for node in look().nodes if node.task in tasks and not node.report]
     except ObservationFailed as error:
-        return f"the guard can no longer observe the cluster ({error})"
-    return f"the guard no longer reaches {and_list(lost)}" if lost else ""
+        return f"the guard can no longer read the cluster's state ({error})"
+    return (f"the guard can no longer reach {and_list(lost)}") if lost else ""

@@ -25,10 +25,10 @@ _BUSY = "_IN_PROGRESS"
 _NEVER_WORKED = ("CREATE_FAILED", "ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "REVIEW_IN_PROGRESS")
 _NO_CHANGES = ("didn't contain changes", "No updates are to be performed")
 _WAYS_OUT = {
-    "DELETE_COMPLETE": "Nothing of it is left",
-    "UPDATE_ROLLBACK_COMPLETE": "It is as it was before",
-    "UPDATE_ROLLBACK_FAILED": "Run `aws cloudformation continue-update-rollback` for it",
-    "DELETE_FAILED": "Mend that, and run `quorumshift uninstall`",
+    "DELETE_COMPLETE": "The stack was deleted",
+    "UPDATE_ROLLBACK_COMPLETE": "The update was rolled back",
+    "UPDATE_ROLLBACK_FAILED": "Run `aws cloudformation continue-update-rollback` on the stack",
+    "DELETE_FAILED": "Fix the error, then run `quorumshift uninstall`",
 }
 
 
@@ -65,7 +65,8 @@ class Prepared:
 
 class Stacks:
     """CloudFormation in one account and region. ``tell`` shows progress. ``role``: the ARN of the
-    role with which it acts; empty: with the caller's credentials."""
+    role with which it acts; empty: with the caller's credentials. ``verbose``: list each resource.
+    """
 
     def __init__(
         self,
@@ -74,7 +75,10 @@ class Stacks:
         clock: Clock,
         tell: Callable[[str], None],
         role: str = "",
+        *,
+        verbose: bool = False,
     ) -> None:
+        self._verbose = verbose
         self._role = {"RoleARN": role} if role else {}
         self._client, self._bucket, self._clock, self._tell = client, bucket, clock, tell
 
@@ -82,7 +86,7 @@ class Stacks:
         """Describe a stack, after an operation that is under way has ended."""
         found = self._describe(name)
         if found and found.works and found.status.endswith(_BUSY):
-            self._tell(f"{name} is {found.status}; waiting for that to end")
+            self._tell(f"Stack {name} is {found.status}. Waiting for the operation to finish...")
             while (found := self._describe(name)) and found.status.endswith(_BUSY):
                 self._clock.sleep(PAUSE_SECONDS)
         return found
@@ -147,7 +151,7 @@ class Stacks:
             why = str(found.get("StatusReason"))
             if any(words in why for words in _NO_CHANGES):
                 return None
-            raise StackFailed(f"the stack {stack.name} cannot be updated: {why}")
+            raise StackFailed(f"cannot update stack {stack.name}: {why}")
         each = every(describe, "Changes", "NextToken", optional=True, ChangeSetName=id_)
         return Prepared(
             stack, tuple(_change(stack.name, one["ResourceChange"]) for one in each), id_
@@ -215,6 +219,7 @@ class Stacks:
         """Show the events after ``since`` until the operation ends, and return them."""
         events: list[Json] = []
         done: set[str] = set()
+        counts_as_done = {f"{operation}_COMPLETE", "CREATE_COMPLETE"}  # an update may add some
         for event in self._coming(id_, since):
             events.append(event)
             status, resource = event["ResourceStatus"], event["LogicalResourceId"]
@@ -228,10 +233,17 @@ class Stacks:
                 self._tell(f"  {resource}: {status}: {event.get('ResourceStatusReason', '')}")
             elif status == "DELETE_IN_PROGRESS" and (why := event.get("ResourceStatusReason")):
                 self._tell(f"  {resource}: {why}")
-            elif status == f"{operation}_COMPLETE" and resource not in done:
+            elif status in counts_as_done and resource not in done:
                 done.add(resource)
-                self._tell(f"  {len(done):>2} of {max(count, len(done))}  {resource}")
+                self._show_progress(resource, operation, len(done), max(count, len(done)))
         return events
+
+    def _show_progress(self, resource: str, operation: str, done: int, total: int) -> None:
+        """Report each quarter of the resources, or every resource in verbose mode."""
+        if self._verbose:
+            self._tell(f"  {done:>2} of {total}  {resource}")
+        elif 4 * done // total > 4 * (done - 1) // total:
+            self._tell(f"  {done:>2} of {total} resources {operation.lower()}d")
 
     def _coming(self, id_: str, since: str) -> Iterator[Json]:
         """Yield each new event, the oldest first, without end."""
@@ -270,4 +282,6 @@ def _failure(name: str, status: str, events: list[Json]) -> str:
     first = next(failed, None) or next(reasoned, events[-1])
     why = str(first.get("ResourceStatusReason") or "no reason was given").rstrip(". ")
     cause = f"{first['LogicalResourceId']} ({first['ResourceType']}) failed: {why}"
-    return f"{cause}. The stack {name} is {status}. {_WAYS_OUT.get(status, 'Run this again')}"
+    return (
+        f"{cause}. Stack {name} is now {status}. {_WAYS_OUT.get(status, 'Run the command again')}"
+    )

@@ -80,7 +80,7 @@ def _all(document: Document) -> Iterator[Finding]:
         yield Finding("phase", "phase", phase_text(phase(document)), {"phase": phase(document)})
     yield Finding("waits", "waits", waits_for(document) and ruled(table(document, "observation")))
     unseen = str(table(document, "observation").get("unseen") or "")
-    yield Finding("error", "unseen", unseen and f"AWS could not be asked: {unseen}")
+    yield Finding("error", "unseen", unseen and f"Could not query AWS: {unseen}")
     yield from _meaning(table(table(document, "observation"), "meaning"))
     yield from _undone(document)
     yield from _outcome(document)
@@ -99,7 +99,7 @@ def _prepared(document: Document) -> Iterator[Finding]:
     revision = table(document, "revision")
     if revision.get("to"):
         known = revision.get("registered")
-        how = "" if known is None else " (registered)" if known else " (existed already)"
+        how = "" if known is None else " (registered)" if known else (" (already registered)")
         text = f"{short(revision.get('from'))} → {short(revision['to'])}{how}"
         yield Finding("revision", "revision", f"{text}, {revision.get('image')}", dict(revision))
     for text in texts(revision, "warnings"):
@@ -112,8 +112,8 @@ def _prepared(document: Document) -> Iterator[Finding]:
         yield Finding("check", f"pre-deploy {name}", text, {"name": name, "passed": True})
     deployment = table(document, "deployment")
     if deployment.get("id"):
-        how = "created by an earlier try" if deployment.get("adopted") else "created"
-        how = "follows ECS's deployment" if request.get("follow") else how
+        how = ("created by an earlier attempt") if deployment.get("adopted") else "created"
+        how = ("tracks an ECS deployment") if request.get("follow") else how
         where = ", ".join(texts(deployment, "services"))
         text = f"{deployment['id']} {how}{where and f' in {where}'}"
         yield Finding("deployment", "deployment", text, dict(deployment))
@@ -139,7 +139,11 @@ def _stages(document: Document) -> Iterator[Finding]:
 def _alarms(document: Document) -> Iterator[Finding]:
     for alarm in alarms(document):
         rings = f"is in ALARM state{alarm_remark(document, alarm['name'])}"
-        quiet = "is switched off in the deployment group" if alarm.get("off") else "is quiet"
+        quiet = (
+            ("is disabled in the deployment group")
+            if alarm.get("off")
+            else ("is not in ALARM state")
+        )
         what = f"{rings}: {alarm.get('reason')}" if alarm["ringing"] else quiet
         about = f"alarm {alarm['name']}"
         text = f"{alarm['name']} {what}"
@@ -181,12 +185,12 @@ def _meaning(meaning: Document) -> Iterator[Finding]:
 def _undone(document: Document) -> Iterator[Finding]:
     stop, rollback = table(document, "stop"), table(document, "rollback")
     if stop:
-        how = "was stopped" if stop.get("wasRunning") else "had ended already"
-        how = "could not be stopped any more" if stop.get("unstoppable") else how
-        how = "had succeeded already" if stop.get("progress") == "succeeded" else how
+        how = "was stopped" if stop.get("wasRunning") else ("had already ended")
+        how = ("could no longer be stopped") if stop.get("unstoppable") else how
+        how = ("had already succeeded") if stop.get("progress") == "succeeded" else how
         yield Finding("stop", "stop", f"the deployment {how}", dict(stop))
     if undo := view_of(document).undone_by(rollback.get("undo")):
-        yield Finding("rollback", "undo", f"deployment {undo} rolls it back", {"undo": undo})
+        yield Finding("rollback", "undo", f"rolling back with deployment {undo}", {"undo": undo})
     data = {key: rollback.get(key) for key in ("decision", "reason", "undo")}
     yield Finding("rollback", "rollback", str(rollback.get("reason") or ""), data)
 

@@ -36,7 +36,7 @@ def add_to(verb: Any) -> None:
     verb.add_argument(
         "--all",
         action="store_true",
-        help="list every check, including those in groups that have no failures",
+        help="list every check, including those that passed or don't apply",
     )
     verb.set_defaults(run=run)
 
@@ -67,6 +67,7 @@ def put_checks(form: str, groups: Sequence[Group], *, brief: bool = False) -> No
 
 def diagnosis(service: Service) -> tuple[Group, ...]:
     """Run all checks."""
+    from quorumshift.cli.installed import configuration_of
     from quorumshift.doctor.diagnose import diagnose
     from quorumshift.doctor.expected import Expected
     from quorumshift.registry import server_kind
@@ -76,7 +77,16 @@ def diagnosis(service: Service) -> tuple[Group, ...]:
     by_name = getattr(service.options, "guard", None)
     file = f"the stack {service.names.stack}" if by_name else str(service.options.config)
     can = kind.capabilities(service.configuration.raft.without)
-    expected = Expected(service.configuration, file, can, needed)
+    guard = service.installed
+    expected = Expected(
+        service.configuration,
+        file,
+        can,
+        needed,
+        installed=configuration_of(guard),
+        in_own_app=bool(guard and guard.stored and guard.in_own_app),
+        installing=getattr(service.options, "verb", "") == "install",
+    )
     return diagnose(expected, _facts(service, expected))
 
 

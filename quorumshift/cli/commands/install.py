@@ -84,11 +84,17 @@ def _add_shared(command: Any, name: str, act: Callable[[_Installer], int]) -> No
         "--dry-run", action="store_true", help="preview the changes without applying them"
     )
     command.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
+    command.add_argument(
+        "--verbose", action="store_true", help="list each resource as CloudFormation completes it"
+    )
     add_options(command, needs_file=name == "install")
 
     def run(options: argparse.Namespace) -> int:
         if not (options.yes or options.dry_run or (sys.stdin.isatty() and sys.stderr.isatty())):
-            what = f"there is no terminal to ask you on; add --yes to {name} without a question"
+            what = (
+                f"cannot ask for confirmation without a terminal. Add --yes to {name} without a "
+                "prompt"
+            )
             return say(name, what, ExitCode.USAGE)
         return explained(name, options, lambda service: act(_Installer(name, service)))
 
@@ -106,15 +112,20 @@ class _Installer:
 
         if service.configuration.layout.has_load_balancer:
             raise InvalidRequest(
-                'this is for the engine "rolling"; for blue/green, run `quorumshift synth` and use '
-                "the CDK (docs/blue-green/getting-started.md)"
+                'this command requires deployment.engine = "rolling". For blue/green, run '
+                "`quorumshift synth` and deploy with the CDK (docs/blue-green/getting-started.md)"
             )
         self.command, self.service, self.options = command, service, service.options
         self.name, environment = service.names.root, service.configuration.environment
         self.bucket: PackageBucket = PackageBucket(service.account, self.name, environment)
         client = service.account.client("cloudformation")
         self.stacks: Stacks = Stacks(
-            client, self.bucket, SystemClock(), tell, environment.cloudformation_role
+            client,
+            self.bucket,
+            SystemClock(),
+            tell,
+            environment.cloudformation_role,
+            verbose=self.options.verbose,
         )
         self.guard = service.names.stack
         installed = configuration_of(service.installed)
@@ -128,9 +139,14 @@ class _Installer:
         """Describe one of our stacks. Raises ``InvalidRequest`` if it is somebody else's."""
         found = self.stacks.find(name)
         if found and found.works and not found.description.startswith(f"Service {self.name}: "):
-            raise InvalidRequest(f"the stack {name} is not quorumshift's; change service.name")
+            raise InvalidRequest(
+                f"stack {name} already exists and wasn't created by quorumshift. Choose a "
+                "different service.name"
+            )
         if found and found.bucket not in ("", self.bucket.name):
-            raise InvalidRequest(f"Terraform manages the stack {name}, so {self.command} it there")
+            raise InvalidRequest(
+                f"stack {name} is managed by Terraform. Use Terraform to {self.command} the guard"
+            )
         return found
 
     def own_guard(self, found: Existing | None) -> InstalledGuard | None:
@@ -143,7 +159,7 @@ class _Installer:
         if own and own.in_own_app and not found.bucket:
             what = "deploy" if self.command == "install" else "destroy"
             raise InvalidRequest(
-                f"the stack {found.name} belongs to a CDK app of your own; run `cdk {what}` there"
+                f"stack {found.name} is managed by your own CDK app. Run `cdk {what}` in that app"
             )
         return own
 
@@ -156,8 +172,11 @@ class _Installer:
         account = self.service.account
         tell(f"account {account.id} in {account.region}")
         if self.keys:
-            tell("\n".join(("keys", *key_lines(self.keys))))
-        tell(changes_text(changes, width()) or "only outputs change")
+            tell("\n".join(("configuration changes", *key_lines(self.keys))))
+        tell(
+            changes_text(changes, width(), keeps_stack=self.command == "install")
+            or "Only the stack outputs will change."
+        )
         if self.options.dry_run:
             return StackEnding.PREVIEWED
         if self.options.yes or confirmed(f"{self.command.title()} the guard? [y/N] "):
@@ -201,7 +220,7 @@ def _install(job: _Installer) -> int:
     if why := why or ("" if own else _lacking_permissions(job.service)):
         return job.end(StackEnding.REFUSED, (), f"Nothing was installed. {why}")
     with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
-        tell("writing the templates")
+        tell("Generating the CloudFormation templates...")
         libraries = ["--libraries", str(options.libraries)] if options.libraries else []
         where = ("--config", str(options.config), "--output", folder)
         if code := run_module("install", "infra", *where, *libraries):
@@ -239,14 +258,23 @@ def _failed_checks(service: Service, *, updates: bool) -> str:
     needed, risks = failures(groups, skipped, observes=bool(service.settings.observe_only))
     if needed and not updates:
         skipping = " ".join(f"--skip-check {shlex.quote(one)}" for one in needed)
-        return f"The guard needs {and_list(needed)}: mend that. If doctor is wrong, add {skipping}"
+        return (
+            f"Fix the failed checks that the guard depends on: {and_list(needed)}. To override an "
+            f"incorrect result, add {skipping}"
+        )
     if risks:
         named = and_list([*dict.fromkeys(risks)])
-        then = "" if service.settings.observe_only else " Mend them afterwards, under the guard."
-        tell(f"risks of the cluster: {named}.{then}")
+        then = "" if service.settings.observe_only else (" Fix them once the guard is installed.")
+        tell(
+            "These failed checks put the cluster at risk, but don't block installation: "
+            f"{named}.{then}"
+        )
     messages, read = service.configuration.notifications, checks.get("subscriptions")
     if not (messages.email or messages.slack_secret or (read and read.state is CheckState.OK)):
-        tell("nobody would get the guard's messages: set notifications.email or slack_secret")
+        tell(
+            "No one will receive the guard's notifications. Set notifications.email or "
+            "slack_secret."
+        )
     return ""
 
 
@@ -262,9 +290,9 @@ def _lacking_permissions(service: Service) -> str:
         return ""
     role = service.configuration.environment.cloudformation_role
     return (
-        f"IAM denies {and_list(denied)} to {role or 'you'}. `quorumshift policy "
-        f"{CLOUDFORMATION if role else INSTALL}` prints what it takes. If that is wrong, add "
-        f"--skip-check {NAME}"
+        f"Missing IAM permissions for {role or 'your credentials'}: {and_list(denied)}. Run "
+        f"`quorumshift policy {CLOUDFORMATION if role else INSTALL}` to print the required "
+        f"policy. To override this check, add --skip-check {NAME}"
     )
 
 
@@ -338,16 +366,19 @@ def _apply(
                 job.bucket.keep_only(None)
             raise
         except KeyboardInterrupt:
-            tell("CloudFormation goes on; run `quorumshift install` again to see how it ends")
+            tell(
+                "The CloudFormation operation is still running. Run `quorumshift install` again "
+                "to see the result."
+            )
             raise
     if why := answering and reach.why_unreached(look, answering, SystemClock()):
-        tell(f"{why}; undoing the update")
+        tell(f"Rolling back the update because {why}.")
         for stack in reversed(earlier):
             with job.stacks.prepared(stack, job.find(stack.name)) as back:
                 if back:
                     job.stacks.apply(back)
-        then = "Check raft.port, raft.secret and [adopt]. To keep it anyway, add --force."
-        return StackEnding.UNDONE, changes, f"The update was undone: {why}. {then}"
+        then = "Check raft.port, raft.secret and [adopt]. To apply the update anyway, add --force."
+        return StackEnding.UNDONE, changes, (f"The update was rolled back because {why}. {then}")
     job.bucket.keep_only([key for one in stacks for key in one.objects])
     return StackEnding.DONE, changes, ""
 
@@ -383,15 +414,15 @@ def _show_locks(job: _Installer, ending: StackEnding, changes: Sequence[Resource
         if guarded or busy or clock.now() > deadline:
             break
         if not reconciled:  # its schedule may be ten minutes away
-            tell("waiting for the locks")
+            tell("Waiting for the guard to lock the voters...")
             with contextlib.suppress(ObservationFailed):
                 call(service.client("lambda"), service.names, KEEP, "{}")
         reconciled = True
         clock.sleep(_PAUSE_SECONDS)
     count = found["trouble"] or f"{locked} of {len(voters)} voters are locked"
-    text = f"Guarded: {count}. Deploy as you always do."
+    text = f"Guarded: {count}. You can deploy as usual."
     if not guarded:
-        text = f"Installed, but {count}. `quorumshift status` says why."
+        text = f"Installed, but {count}. Run `quorumshift status` for details."
     takes = f"A deployment takes {estimate_for(service).text}." if guarded else ""
     code = job.end(ending, changes, text, nodes, takes)
     return code if guarded or busy else ExitCode.BROKEN
@@ -405,12 +436,16 @@ def _uninstall(job: _Installer) -> int:
     if (guard := job.find(job.guard)) is None:
         if not job.options.dry_run:
             job.bucket.keep_only(None)
-        return job.end(StackEnding.UNCHANGED, (), f"There is no stack {job.guard} here.")
+        return job.end(
+            StackEnding.UNCHANGED,
+            (),
+            f"Nothing to uninstall: stack {job.guard} doesn't exist in this account and region.",
+        )
     try:
         with readable_errors(Names(job.name)):
             job.own_guard(guard)
     except ObservationFailed as error:  # the policy of an earlier release does not allow the call
-        tell(f"It is not known whose the stack {guard.name} is: {error}")
+        tell(f"Could not determine which tool manages stack {guard.name}: {error}")
     changes = job.stacks.resources(guard)
     # Also after the question, which may have taken long.
     if not (why := job.service.views.why_needed()) and (ending := job.declined(changes)):
@@ -419,11 +454,11 @@ def _uninstall(job: _Installer) -> int:
         return job.end(StackEnding.REFUSED, (), why)
     if not job.observes:
         tell(overruler(job.service).unlock_for_removal(somebody()))
-    tell("AWS may take 45 minutes to delete the network interfaces of functions in a VPC.")
+    tell("AWS can take up to 45 minutes to delete the Lambda functions' network interfaces.")
     kept = job.stacks.delete(guard)
     job.bucket.keep_only(None)
     overruler(job.service).forget()
-    text = "Removed. No lock of the guard is left, and nothing guards the next deployment."
+    text = "Removed the guard and all its locks. Deployments are no longer protected."
     if kept:
         text += f" Kept: {', '.join(kept)}."
     return job.end(StackEnding.DONE, changes, text)

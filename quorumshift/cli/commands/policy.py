@@ -55,7 +55,7 @@ def _for_selftest(options: argparse.Namespace) -> int:
 
     account = Account(Names(SELFTEST), options.region, options.profile)
     if not account.region:
-        raise InvalidRequest("no AWS region is set; give --region, or set AWS_REGION")
+        raise InvalidRequest("no AWS region is set. Pass --region or set AWS_REGION")
     return _print(selftest_policy(account.arn("", "")), options)
 
 
@@ -63,7 +63,10 @@ def _for_guard(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.install.policies import Policies
 
     if not service.node_by_node:
-        raise InvalidRequest('this is for the engine "rolling"; see docs/reference/permissions.md')
+        raise InvalidRequest(
+            'this command requires deployment.engine = "rolling". For blue/green, see '
+            "docs/reference/permissions.md"
+        )
     prefix = service.account.arn("", "")
     policies = Policies(service.configuration, prefix, _look_up(service, options.kind))
     return _print(policies.of(options.kind), options)
@@ -76,16 +79,23 @@ def _print(policy: dict[str, Any], options: argparse.Namespace) -> int:
     if options.part is None:
         put_out(as_json(policy))
         if len(parts) > 1:
-            inline = " It also fits a role as one inline policy." if size(policy) <= INLINE else ""
+            inline = (
+                (" You can also attach the whole policy to a role as an inline policy.")
+                if size(policy) <= INLINE
+                else ""
+            )
             _note(
-                f"This has {size(policy):,} characters, and a managed policy takes {MANAGED:,}. "
-                f"Print it with --part 1 to --part {len(parts)}, and attach each.{inline}"
+                f"This policy has {size(policy):,} characters, and the limit for a managed policy "
+                f"is {MANAGED:,}. Print it in parts with --part 1 to --part {len(parts)}, and "
+                f"attach each part.{inline}"
             )
     elif 1 <= options.part <= len(parts):
         put_out(as_json(parts[options.part - 1]))
         _note(f"part {options.part} of {len(parts)}")
     else:
-        raise InvalidRequest(f"--part must be 1 to {len(parts)} here, not {options.part}")
+        raise InvalidRequest(
+            f"--part must be between 1 and {len(parts)} for this policy, got {options.part}"
+        )
     return ExitCode.OK
 
 
@@ -101,8 +111,15 @@ def _look_up(service: Service, kind: str) -> LookedUp:
                 return of_services(service.client("ecs"), service.configuration)
             return of_stack(service.client("cloudformation"), service.names.stack)
     except ObservationFailed as error:
-        lacks = "the tasks' logs and families" if kind == ON_CALL else "an installed guard's key"
-        _note(f"This policy does not name {lacks}: {error}. Print it again once that is mended.")
+        lacks = (
+            ("the log groups and task definition families")
+            if kind == ON_CALL
+            else ("the installed guard's KMS key")
+        )
+        _note(
+            f"Could not look up {lacks} for this policy: {error}. Fix the error, then print the "
+            "policy again."
+        )
         return LookedUp()
 
 

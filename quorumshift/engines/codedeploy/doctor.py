@@ -25,7 +25,7 @@ from quorumshift.engines.codedeploy.groups import (
 )
 
 _MISSING = ("ApplicationDoesNotExistException", "DeploymentGroupDoesNotExistException")
-_IN_THE_GROUP = "have its owner change the group (`aws deploy update-deployment-group`)"
+_IN_THE_GROUP = "update the deployment group (`aws deploy update-deployment-group`)"
 _SERVICE, _LISTENERS, _TARGETS = (
     "service of the group",
     "listeners of the group",
@@ -79,8 +79,11 @@ class CodeDeployNeeds(BlueGreenNeeds):
 
     def controller_fix(self, expected: Expected, controller: str) -> str:
         if expected.adopt.service and controller == "ECS":
-            return 'set deployment.engine = "ecs", or "rolling" if that is its strategy'
-        return f"{SECOND_SERVICE}: a controller cannot be changed to CODE_DEPLOY"
+            return (
+                'set deployment.engine = "ecs", or "rolling" if the service uses rolling '
+                "deployments"
+            )
+        return f"{SECOND_SERVICE}. An existing service's controller can't be changed to CODE_DEPLOY"
 
 
 NEEDS = CodeDeployNeeds()
@@ -124,31 +127,37 @@ def check_codedeploy(
     if rival and (pending.deployment or rival != (name, wanted)):
         checks.fail(
             "deployment group",
-            f"{rival[1]} of the application {rival[0]} deploys the service, and CodeDeploy refuses "
-            "a second group",
+            f"deployment group {rival[1]} in application {rival[0]} already deploys this service, "
+            "and CodeDeploy allows only one group per service",
             f'set adopt.deployment_group = true, names.application = "{rival[0]}" and '
             f'names.deployment_group = "{rival[1]}"',
         )
-        checks.skip(because("it is not adopted"), _SERVICE, _LISTENERS, _TARGETS, *_REST)
+        checks.skip(
+            because("the existing deployment group hasn't been adopted"),
+            _SERVICE,
+            _LISTENERS,
+            _TARGETS,
+            *_REST,
+        )
         return
     fix, not_yet = ("correct [names]", "") if adopted else (REDEPLOY, pending.deployment)
-    missing = f"there is no application {name}"
+    missing = f"CodeDeploy application {name} not found"
     application = checks.value(facts[read_application], "application", missing, fix, not_yet)
     if application is not None and not_yet:
-        seen = f"{name} exists, and the stack would create it"
-        checks.fail("application", seen, "give another name in names.application")
+        seen = f"{name} already exists, so the stack can't create it"
+        checks.fail("application", seen, "set names.application to a different name")
     elif application is not None:
         checks.require(
             application == "ECS",
             "application",
-            f"{name}, for {application}",
-            "an application's platform cannot be changed: delete the application, or give another "
-            f"name in names.application, and {REDEPLOY}",
+            f"{name} (compute platform {application})",
+            "an application's compute platform can't be changed. Delete the application or "
+            f"change names.application, then {REDEPLOY}",
         )
-    missing = f"there is no {wanted} in {name}"
+    missing = f"deployment group {wanted} not found in application {name}"
     group = checks.value(facts[read_setup], "deployment group", missing, fix, not_yet)
     if group is None:
-        why = because("the deployment group is not known")
+        why = because("the deployment group is missing or unreadable")
         checks.skip(why, _SERVICE, _LISTENERS, _TARGETS, *_REST)
         return
     checks.ok("deployment group", wanted)
@@ -168,7 +177,7 @@ def _group(checks: Checklist, expected: Expected, facts: Facts, group: Deploymen
         group.services == (wanted,),
         _SERVICE,
         listed(group.services) or "none",
-        f"it must be {wanted}: correct [names], or {fix}",
+        f"expected service {wanted}. Correct [names], or {fix}",
     )
     check_setup_listeners(checks, _LISTENERS, expected, facts, group, fix)
     check_setup_targets(checks, _TARGETS, facts, group, fix)
@@ -179,8 +188,10 @@ def _rollback(checks: Checklist, group: DeploymentSetup) -> None:
     checks.require(
         not lacking,
         "auto rollback",
-        f"not on {listed(lacking)}" if lacking else "on failure, alarm and request",
-        f"{REDEPLOY}; otherwise a deployment that fails is not rolled back",
+        f"not enabled for {listed(lacking)}"
+        if lacking
+        else "enabled for failures, alarms and stop requests",
+        f"{REDEPLOY}. Until then, failed deployments won't roll back",
     )
 
 
@@ -193,24 +204,29 @@ def _adopted_group(
 ) -> None:
     """Check an adopted group's waits and alarms. Each deployment brings its own rollback settings
     and our alarms."""
-    checks.ok("auto rollback", "each deployment of quorumshift switches it on")
+    checks.ok("auto rollback", "quorumshift enables it for each deployment")
     deployment = expected.configuration.deployment
     needed = group.waits + minutes_in_all(deployment.config)
     if group.keeps_blue:
-        seen = "the group keeps the old tasks (KEEP_ALIVE)"
-        checks.fail("waits", seen, f"{_IN_THE_GROUP}, so that it terminates them")
+        seen = "the deployment group keeps the old tasks running (KEEP_ALIVE)"
+        checks.fail("waits", seen, f"{_IN_THE_GROUP} to terminate the old tasks")
     else:
         checks.require(
             needed < deployment.deadline_minutes,
             "waits",
-            f"{needed} min with the traffic's steps; the deadline is {deployment.deadline_minutes}",
-            f"raise deployment.deadline_minutes above {needed}: every deployment would roll back",
+            f"waits and traffic shifting take {needed} min, and the deployment timeout is "
+            f"{deployment.deadline_minutes} min",
+            f"raise deployment.deadline_minutes above {needed}, or every deployment will time out "
+            "and roll back",
         )
     not_created = expected.names.alarms if pending.deployment else ()
     existing = tuple(name for name in group.alarms if name not in not_created)
     if len(group.alarms) > MOST_ALARMS:
-        seen = f"{len(group.alarms)} with ours, and CodeDeploy takes {MOST_ALARMS}"
-        checks.fail("alarms", seen, f"in the group and in alarms.own, {TOO_MANY_ALARMS}")
+        seen = (
+            f"{len(group.alarms)} alarms including quorumshift's, but CodeDeploy allows at most "
+            f"{MOST_ALARMS}"
+        )
+        checks.fail("alarms", seen, f"in the deployment group and in alarms.own, {TOO_MANY_ALARMS}")
     elif existing:
         check_alarms(checks, facts, replace(group, alarms=existing))
     else:

@@ -70,8 +70,8 @@ class EcsNeeds(BlueGreenNeeds):
         if controller != OF_CODEDEPLOY:
             return SECOND_SERVICE
         return (
-            "set deployment.moved_from_codedeploy = true, and deploy no stack before that: the "
-            "service would end, with all its votes (docs/blue-green/engines.md)"
+            "set deployment.moved_from_codedeploy = true before you deploy any stack. Otherwise, "
+            "the service will be deleted along with all its voters (docs/blue-green/engines.md)"
         )
 
 
@@ -126,21 +126,23 @@ def required_hooks(expected: Expected) -> frozenset[tuple[str, str]]:
 def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks) -> None:
     """Check that the service names our hooks, both rules, both target groups and the alarms."""
     name = "lifecycle hooks"
-    missing = f"there is no active service {expected.names.service}"
+    missing = f"ECS service {expected.names.service} is missing or inactive"
     found = checks.value(facts[read_setup], name, missing, REDEPLOY, pending.deployment)
     if found is None:
-        checks.skip(because("the service is not known"), *_REST)
+        checks.skip(because("the ECS service is missing or unreadable"), *_REST)
         return
     if (service := facts[read_service].value) and NEEDS.takes_over(expected, service.controller):
-        why = because("the deployment that gives the service to ECS brings them along")
+        why = because(
+            "these are added by the deployment that switches the service to the ECS controller"
+        )
         checks.skip(why, name, *_REST[:-1])
         _takeover(checks, expected, facts)
         check_active(checks, facts)
         return
     adopted = expected.configuration.adopted_from_ecs
     if adopted and not found.production:
-        checks.fail(name, "the service names no rule and no second target group", ROLLS)
-        checks.skip(because("ECS cannot move its traffic"), *_REST)
+        checks.fail(name, "the service has no listener rule or alternate target group", ROLLS)
+        checks.skip(because("ECS can't shift the service's traffic"), *_REST)
         return
     _hooks(checks, name, expected, found, pending)
     before_first = adopted and not required_hooks(expected) & found.hooks
@@ -153,10 +155,14 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
     check_setup_targets(checks, "target groups of the service", facts, found, fix)
     lost = {*found.alarms} - {*expected.configuration.alarms.own, *expected.names.alarms}
     if before_first and lost and not found.alarms_off:
-        seen = f"{listed(lost)} would no longer watch the service"
-        checks.fail("alarms", seen, "add that to alarms.own: the first deployment would be refused")
+        seen = f"{listed(lost)} would be removed from the service's deployment alarms"
+        checks.fail(
+            "alarms",
+            seen,
+            "add these alarms to alarms.own, or the first deployment will be rejected",
+        )
     elif before_first:
-        checks.skip(because("the first deployment brings them along"), "alarms")
+        checks.skip(because("the first deployment adds the alarms"), "alarms")
     else:
         check_alarms(checks, facts, found)
     check_active(checks, facts)
@@ -168,7 +174,7 @@ def _takeover(checks: Checklist, expected: Expected, facts: Facts) -> None:
     name = "target groups of the listeners"
     listeners, targets = facts[read_listeners].value, facts[read_targets].value
     if listeners is None or targets is None:
-        checks.skip(because("the listeners or the target groups are not known"), name)
+        checks.skip(because("the listeners or target groups are missing or unreadable"), name)
         return
     both = our_listeners(expected, listeners)
     named = {group for one in both if one for group in one.weights}
@@ -176,9 +182,11 @@ def _takeover(checks: Checklist, expected: Expected, facts: Facts) -> None:
     checks.require(
         not lacking,
         name,
-        f"neither listener names {listed(lacking)}" if lacking else "both are named",
-        "add it to the default action of both listeners, with weight 0 (`aws elbv2 "
-        "modify-listener`): ECS deploys only between groups that a listener names",
+        f"{listed(lacking)} isn't attached to either listener"
+        if lacking
+        else "both target groups are attached to a listener",
+        "add the target group to both listeners' default actions with weight 0 (`aws elbv2 "
+        "modify-listener`). ECS can only deploy to target groups that are attached to a listener",
     )
 
 
@@ -193,9 +201,11 @@ def _hooks(
         checks.require(
             not lacking,
             name,
-            f"none of ours at {listed(lacking)}" if lacking else f"{len(required)} stages",
-            f"{'run `quorumshift deploy`, which adds them' if brought else REDEPLOY}; otherwise "
-            "nothing guards the Raft cluster there",
+            f"quorumshift's hooks are missing for {listed(lacking)}"
+            if lacking
+            else f"{len(required)} stages",
+            f"{'run `quorumshift deploy` to add them' if brought else REDEPLOY}. Until then, the "
+            "quorum is unprotected during those stages",
         )
     roles = {role for function, role in found.hook_roles if function not in expected.hooks}
     if brought and roles:
@@ -204,6 +214,6 @@ def _hooks(
             not unknown,
             "roles of its own hooks",
             listed(unknown or roles),
-            f"add this to adopt.hook_roles, and {REDEPLOY}: a deployment keeps these hooks, so it "
-            "must be allowed to pass their roles",
+            f"add these roles to adopt.hook_roles and {REDEPLOY}. Deployments keep your existing "
+            "hooks, so they need permission to pass the hooks' roles",
         )

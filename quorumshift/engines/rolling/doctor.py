@@ -9,7 +9,15 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.config.keys import STATIC
 from quorumshift.config.settings import Settings, evidence_group
 from quorumshift.doctor import membership
-from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, listed, numbers
+from quorumshift.doctor.checks import (
+    NOT_INSTALLED,
+    Checklist,
+    PendingStacks,
+    because,
+    check,
+    listed,
+    numbers,
+)
 from quorumshift.doctor.deployment import check_active, check_named_alarms, read_active
 from quorumshift.doctor.expected import EngineNeeds, Expected
 from quorumshift.doctor.pasting import account_setting, service_update
@@ -34,7 +42,8 @@ _WAIT = "fargateTaskRetirementWaitPeriod"
 
 
 class RollingNeeds(EngineNeeds):
-    not_yet = "not installed yet: run `quorumshift install`"
+    not_yet = NOT_INSTALLED
+    redeploy = "run `quorumshift install` (with Terraform, regenerate and apply the module)"
     without_cdk = "`quorumshift install` and Terraform"
 
     def judge_cluster(
@@ -60,12 +69,12 @@ def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     """Check the service's percentages, strategy, scheduling and disk."""
     service, definition = facts[read_service].value, facts[read_definition].value
     if service is None:
-        checks.skip(because("the service is not known"), "percentages")
+        checks.skip(because("the ECS service is missing or unreadable"), "percentages")
         return
     settings = Settings.unprovisioned(expected.configuration)
     for one in judge(settings, service.described, definition.described if definition else None):
         if one.name in (CONTROLLER, NETWORK_MODE):  # the group "service" has these
-            checks.skip(because(f"its {one.name} is {one.seen}"), "percentages")
+            checks.skip(because(f"the service's {one.name} is {one.seen}"), "percentages")
         elif one.unsure:
             checks.warn(one.name, one.seen, one.fix)
         elif one.name == "percentages" and one.fix:
@@ -75,7 +84,7 @@ def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
                 one.name, one.seen, one.fix, service_update(*where, change) if change else ((), ())
             )
         else:
-            fix = f"{one.fix}. The guard refuses every deployment that does not mend this"
+            fix = f"{one.fix}. The guard rejects any deployment that doesn't fix this"
             checks.require(not one.fix, one.name, one.seen, fix)
 
 
@@ -92,10 +101,13 @@ def check_bad_versions(checks: Checklist, expected: Expected, _: Facts, __: Pend
     """Check that a bad version is found before it has a majority, and is rolled back."""
     keys = expected.configuration.deployment
     if not keys.roll_back_others:
-        seen, fix = RISK_OF_HOLDS.split(". ")
-        checks.warn("bad versions", seen, fix.rstrip("."))
+        seen, fix = RISK_OF_HOLDS.rsplit(". ", 1)
+        checks.warn("bad versions", seen, fix[0].lower() + fix[1:].rstrip("."))
     if not keys.node_bake_seconds:
-        seen = "a version that crashes after it has got its vote may have a majority by then"
+        seen = (
+            "with no bake time, a bad version could reach a majority of the voters before it "
+            "starts crashing"
+        )
         checks.warn("bake", seen, "remove deployment.node_bake_seconds = 0")
 
 
@@ -145,13 +157,13 @@ def check_retirement(checks: Checklist, _: Expected, facts: Facts, __: PendingSt
     service, wait, name = facts[read_service].value, facts[read_retirement_wait], "retirement wait"
     where = (str(service.described.get("launchType")), *service.providers) if service else ()
     if service and not any(one.startswith("FARGATE") for one in where):
-        checks.skip("the tasks do not run on Fargate", name)
+        checks.not_applicable("the tasks don't run on Fargate", name)
     elif wait.value is None:
-        checks.skip(wait.unknown or "ECS does not report it", name)
+        checks.skip(wait.unknown or "ECS did not report the task retirement wait period", name)
     else:
-        seen = f"AWS stops tasks {wait.value} days after its notice"
+        seen = f"AWS retires tasks {wait.value} days after sending a notice"
         if wait.value == "0":
-            fix = f"set the account's {_WAIT} to 7; that restarts no task"
+            fix = f"set the {_WAIT} account setting to 7. This doesn't restart any tasks"
             checks.fail(name, seen, fix, account_setting(_WAIT, "7"))
         else:
             checks.ok(name, seen)
@@ -163,15 +175,18 @@ def check_due(checks: Checklist, expected: Expected, facts: Facts, _: PendingSta
     keys, due, name = expected.configuration.deployment, facts[read_due], "due nodes"
     if plan := due.value:
         late = plan.is_too_late(keys.node_minutes * 60 + keys.node_bake_seconds)
-        fix = "AWS may come first: end what holds them up, and run `quorumshift deploy` now"
+        fix = (
+            "AWS may stop these tasks before the guard replaces them. Clear whatever is blocking "
+            "the replacement, and run `quorumshift deploy` now"
+        )
         checks.require(not late, name, plan.text.rstrip("."), fix)
     elif not keys.replace_due_nodes:
-        seen = "AWS may stop all voters together, and you only get a message"
+        seen = "AWS may retire all the voters at once, and the guard will only notify you"
         checks.warn(name, seen, "remove deployment.replace_due_nodes = false")
     elif due.unknown:
         checks.skip(due.unknown, name)
     else:
-        checks.ok(name, "the guard knows of no voter that AWS is going to stop")
+        checks.ok(name, "the guard hasn't seen a pending AWS shutdown for any voter")
 
 
 @check("Raft")
@@ -181,24 +196,34 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     seen, definition = facts[read_observation].value, facts[read_definition].value
     kind, port = expected.raft.dialect, expected.raft.port
     fix = (
-        "correct raft.dialect, raft.port and the security groups, or map the server's admin API "
-        "(docs/servers/your-own-raft.md); `quorumshift raft check` tries a node"
+        "check raft.dialect, raft.port and the security groups, or configure a mapping for the "
+        "server's admin API (docs/servers/your-own-raft.md). You can test a node with "
+        "`quorumshift raft check`"
     )
     if seen is not None:
         cluster = seen.cluster
         if not any(node.raft_id for node in cluster.nodes) and any(n.ready for n in cluster.nodes):
-            checks.fail("server", f"no task answers as {kind} on port {port}", fix)
+            checks.fail("server", f"no task responded to {kind} requests on port {port}", fix)
     elif definition is not None and expected.configuration.reaches_nodes:
         mapped = {each for one in definition.containers for each in one.ports}
         if not mapped:
-            checks.warn("server", f"no container maps {port}", f"if none listens there, {fix}")
+            checks.warn(
+                "server",
+                f"no container maps port {port}",
+                f"if the server isn't listening on that port, {fix}",
+            )
         elif port not in mapped:
             images = listed(one.image for one in definition.containers if one.ports)
-            seen_there = f"{images} maps {numbers(sorted(mapped)[:10])}, and not {kind}'s {port}"
+            seen_there = (
+                f"the port mappings for {images} ({numbers(sorted(mapped)[:10])}) don't include "
+                f"{kind} port {port}"
+            )
             if definition.described.get("networkMode") == "host":  # which needs no mapping
-                checks.warn("server", seen_there, f"if it does not listen there, {fix}")
+                checks.warn(
+                    "server", seen_there, f"if the server isn't listening on that port, {fix}"
+                )
             else:
-                skip = "If it answers, run `quorumshift install --skip-check server`"
+                skip = "If the node responds, run `quorumshift install --skip-check server`"
                 checks.fail("server", seen_there, f"{fix}. {skip}")
 
 
@@ -233,8 +258,9 @@ def check_members(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     checks.require(
         not strangers,
         "members",
-        f"{listed(strangers)} votes, and is no task of {services}"
+        f"found voters running outside {services}: {listed(strangers)}"
         if strangers
-        else f"no voter runs outside {services}",
-        "add its service to cluster.services, or remove the member: no lock can protect it",
+        else f"all voters run in {services}",
+        "add the voter's ECS service to cluster.services, or remove the member. The guard can "
+        "only lock tasks in the listed services",
     )

@@ -1,0 +1,130 @@
+"""``doctor`` and ``install`` summarize routine results without hiding problems."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+
+from quorumshift.doctor.checks import Checklist, CheckState, Fact
+from quorumshift.doctor.diagnose import diagnose
+from quorumshift.doctor.report import as_json, as_text
+from quorumshift.domain.releases import VERSION, StackRelease
+from quorumshift.install.changes import Action, ResourceChange, changes_text
+from quorumshift.install.stacks import Stacks
+from tests.cli.test_adoption import run
+from tests.cli.test_before_install import Unguarded
+from tests.doctor.accounts import EXPECTED, expecting, fit
+
+BASE = EXPECTED.configuration
+GUARD = expecting(
+    deployment=replace(BASE.deployment, engine="rolling"),
+    raft=replace(BASE.raft, snapshot_days=7),
+)
+OBSERVER = expecting(
+    deployment=replace(BASE.deployment, engine="rolling", observe_only=True),
+    raft=replace(BASE.raft, snapshot_days=0),
+    schedule=replace(BASE.schedule, enabled=False),
+    build=replace(BASE.build, repository=""),
+    notifications=replace(BASE.notifications, topic="arn:aws:sns:us-east-1:123456789012:team"),
+)
+ADDED = {"functions of the states", "bucket for snapshots", "canary", "project", "topic"}
+
+
+def failures(expected, deleted="", release=VERSION):
+    """Return the failed checks in an account that has only the observer's resources."""
+    function = fit().functions["app-observe"]
+    existing = {*OBSERVER.functions} - {deleted}
+    functions = {name: function if name in existing else Fact() for name in GUARD.functions}
+    facts = fit(functions=functions, schedule=Fact(), project=Fact(), topic=Fact())
+    facts.service = Fact(
+        replace(facts.service.value, described={"serviceName": "app", "desiredCount": 3})
+    )
+    facts.observation = Fact(replace(facts.observation.value, release=StackRelease(release, ())))
+    checks = (check for group in diagnose(expected, facts) for check in group.checks)
+    return {check.name: check for check in checks if check.state is CheckState.FAIL}
+
+
+def test_resources_that_the_update_creates_are_not_failures():
+    assert not ADDED & failures(replace(GUARD, installed=OBSERVER.configuration)).keys()
+
+
+def test_an_upgrade_may_add_functions():
+    expected = replace(GUARD, installed=GUARD.configuration, installing=True)
+    assert "functions of the states" in failures(expected)
+    assert "functions of the states" not in failures(expected, release="0.4.0")
+
+
+def test_a_deleted_function_still_fails_during_the_switch():
+    failed = failures(replace(GUARD, installed=OBSERVER.configuration), deleted="app-keep")
+    assert failed["functions of the states"].seen.endswith(": app-keep")
+
+
+@pytest.mark.parametrize("in_own_app", [False, True])
+def test_the_advice_matches_how_the_guard_is_installed(in_own_app):
+    failed = failures(replace(GUARD, installed=GUARD.configuration, in_own_app=in_own_app))
+    for name in ADDED:
+        assert ("cdk deploy" in failed[name].fix) is in_own_app
+        assert ("quorumshift install" in failed[name].fix) is not in_own_app
+
+
+@pytest.mark.parametrize("group", ["", "sg-functions"])
+def test_a_new_port_fails_only_if_the_stack_will_not_open_it(group):
+    before = replace(GUARD.configuration, adopt=replace(BASE.adopt, functions_security_group=group))
+    after = replace(before, raft=replace(before.raft, port=4444))
+    failed = failures(replace(GUARD, configuration=after, installed=before))
+    assert ("functions → tasks" in failed) is bool(group)
+
+
+@pytest.mark.extended
+def test_doctor_summarizes_routine_skips(tmp_path):
+    account, file = Unguarded(), tmp_path / "quorumshift.toml"
+    account.draft(file)
+    brief = run(account, file, "doctor")[1]
+    assert brief.count("not installed yet") == 1
+    assert "not allowed" in brief
+    assert "schedule.enabled" not in brief
+    for option in ("--all", "--output=json"):
+        assert "schedule.enabled" in run(account, file, "doctor", option)[1]
+
+
+@pytest.mark.parametrize("warns", [False, True])
+def test_warnings_and_every_reason_for_an_unchecked_result_stay_visible(warns):
+    checks = Checklist("limits")
+    checks.not_applicable("unused", "a")
+    checks.skip("not allowed", "b")
+    checks.skip("timed out", "c")
+    if warns:
+        checks.warn("d", "too low", "raise it")
+    text = as_text([checks.group()], brief=True)
+    assert "unused" not in text
+    assert "not allowed" in text
+    assert "timed out" in text
+    assert ("too low" in text) is warns
+    assert as_json([checks.group()])["counts"]["skip"] == 3 + warns
+
+
+@pytest.mark.parametrize("verbose", [False, True])
+def test_stack_progress_names_resources_only_on_request_or_failure(verbose):
+    statuses = {"stack": "UPDATE_COMPLETE", "Old": "DELETE_FAILED"}
+    statuses |= {f"Role{number}": "UPDATE_COMPLETE" for number in range(66)}
+    events = [
+        {"ResourceStatus": status}
+        | dict.fromkeys(("EventId", "LogicalResourceId", "PhysicalResourceId"), name)
+        for name, status in statuses.items()
+    ]
+    client, lines = Mock(describe_stack_events=lambda **_: {"StackEvents": events}), []
+    Stacks(client, Mock(), Mock(), lines.append, verbose=verbose)._follow(
+        "stack", "db", "UPDATE", 66, ""
+    )
+    assert len(lines) == (68 if verbose else 6)
+    assert ("Role" in "".join(lines)) is verbose
+    assert "66 of 66" in lines[-3]
+    assert "Old: DELETE_FAILED" in lines[-2]
+
+
+@pytest.mark.parametrize("action", [Action.REMOVE, Action.REPLACE])
+def test_an_update_names_what_it_deletes_or_replaces(action):
+    change = ResourceChange("db", action, "Snapshots1A", "AWS::S3::Bucket")
+    assert "Snapshots1A" in changes_text([change], 80, keeps_stack=True)
