@@ -83,21 +83,21 @@ _BEFORE = "Raft cluster before"
 _ROLLBACK = "Rollback"
 _AFTER = "Raft cluster after"
 _END = "End"
-_WOKEN = "An event ends the wait early. Without one it ends with a timeout, which is normal."
-_PAUSE = "Waits until the next poll, and no event ends this wait: Lambda or SQS is out of order."
+_WOKEN = "An event ends the wait early. Otherwise the wait times out, which is normal."
+_PAUSE = "Waits for the full poll interval, because Lambda or SQS is unavailable."
 
 DEPLOY = (
     State(
         "Receive",
         StateType.PASS,
-        "Puts the input beside the id, the name and the start time of this execution.",
+        "Adds the execution's ID, name and start time to the input.",
         _REQUEST,
     ),
     State(
         "ValidateRequest",
         StateType.TASK,
-        "Checks the request before anything is touched. The comment of the state machine explains "
-        "each key.",
+        "Validates the request before making any changes. The state machine's comment describes "
+        "each input key.",
         _REQUEST,
     ),
     State(
@@ -109,15 +109,15 @@ DEPLOY = (
     State(
         "MakeRoom",
         StateType.TASK,
-        "Stops the deployment that is in progress, and follows its rollback and its handover to "
-        "their end. A deployment that cannot be undone any more runs to its end.",
+        "Stops the deployment in progress, and waits for its rollback and handover. A deployment "
+        "that can no longer be rolled back is allowed to finish.",
         _ROOM,
         repeats=True,
     ),
     State(
         "IsThereRoom",
         StateType.CHOICE,
-        "Has the other deployment ended, and its rollback and its handover too?",
+        "Has the other deployment finished, including its rollback and handover?",
         _ROOM,
     ),
     State(
@@ -129,48 +129,46 @@ DEPLOY = (
     State(
         "BuildOrNot",
         StateType.CHOICE,
-        "Ends here if another deployment is in progress, or nothing new is deployed now, and the "
-        "request asked to be skipped in that case. Otherwise: is there a commit to build first?",
+        "Skips the request if it allows that and another deployment or a freeze is in progress. "
+        "Otherwise, checks whether there is a commit to build.",
         _REQUEST,
     ),
-    State("StartBuild", StateType.TASK, "Starts the build of the commit.", _BUILD),
+    State("StartBuild", StateType.TASK, "Starts building the image from the commit.", _BUILD),
     State("WaitForBuild", StateType.WAIT, "Waits until the next poll of the build.", _BUILD),
     State(
         "PollBuild",
         StateType.TASK,
-        "Observes the build. If the build fails or takes longer than an hour, the execution ends. "
-        "Its cause names the phase and links to the log.",
+        "Polls the build. If it fails or takes over an hour, the execution fails with the build "
+        "phase and a link to the log.",
         _BUILD,
         repeats=True,
     ),
-    State(
-        "IsItBuilt", StateType.CHOICE, "Is the image there, or does the build still run?", _BUILD
-    ),
+    State("IsItBuilt", StateType.CHOICE, "Has the image build finished?", _BUILD),
     State(
         REGISTER_TASK_DEFINITION,
         StateType.TASK,
-        "Finds the revision to deploy, or registers a new one: a copy of the live revision with "
-        "another image.",
+        "Finds the revision to deploy, or registers a copy of the live revision with the new "
+        "image.",
         _REVISION,
     ),
     State(
         VERIFY_RAFT,
         StateType.TASK,
-        "Waits until the Raft cluster is healthy and stable, and tolerates as many failures as the "
-        "policy requires. If that takes too long, nothing is deployed.",
+        "Waits until the Raft cluster is healthy and stable, and tolerates as many failures as "
+        "the policy requires. On timeout, nothing is deployed.",
         _BEFORE,
     ),
     State(
         "SnapshotOrNot",
         StateType.CHOICE,
-        "Must the data be saved before anything changes? `[raft] snapshot_days` says so.",
+        "Does `[raft] snapshot_days` require a snapshot before the deployment?",
         _BEFORE,
     ),
     State(
         SAVE_SNAPSHOT,
         StateType.TASK,
-        "Saves a snapshot of the Raft cluster's data in the bucket for snapshots, and checks its "
-        "size and hash. If that fails, nothing is deployed.",
+        "Saves a snapshot of the Raft cluster's data to the snapshot bucket, and checks its size "
+        "and hash. If that fails, nothing is deployed.",
         _BEFORE,
     ),
     State(
@@ -189,63 +187,65 @@ DEPLOY = (
     State(
         CREATE_DEPLOYMENT,
         StateType.TASK,
-        "Starts the deployment in CodeDeploy or ECS. If an earlier attempt of this state has "
-        "started it, the execution continues with that one.",
+        "Starts the deployment in CodeDeploy or ECS. A retry reuses the deployment from the "
+        "earlier attempt.",
         DEPLOYMENT,
     ),
     State(
         NOTIFY_STARTED,
         StateType.TASK,
-        "Reports what is deployed, who requested it, and how to follow and stop it.",
+        "Sends the start notification. It says what is being deployed, who requested it, and how "
+        "to follow or stop it.",
         DEPLOYMENT,
     ),
     State(
         WAIT_FOR_DEPLOYMENT,
         StateType.WAIT,
-        "Waits until the next poll. Meanwhile CodeDeploy or ECS starts green beside blue, moves "
-        "the traffic, and calls our hooks at each stage. The last hook starts the state machine "
-        f"handover. {_WOKEN}",
+        "Waits until the next poll. Meanwhile CodeDeploy or ECS starts the green tasks, shifts "
+        "traffic and calls the lifecycle hooks. The last hook starts the handover state machine. "
+        f"{_WOKEN}",
         DEPLOYMENT,
     ),
     State("PauseForDeployment", StateType.WAIT, _PAUSE, DEPLOYMENT),
     State(
         POLL_DEPLOYMENT,
         StateType.TASK,
-        "Observes the deployment: stages, traffic, alarms, tasks, hook results, Raft cluster. "
-        "Everything that reports show comes from these polls. If AWS does not respond, the poll "
-        "says so.",
+        "Polls the deployment's stages, traffic, alarms, tasks, hook results and cluster health. "
+        "Reports are built from these polls. AWS API failures are recorded in the result.",
         DEPLOYMENT,
         repeats=True,
     ),
     State(
         "HowIsItGoing",
         StateType.CHOICE,
-        "The deployment continues, has succeeded, or has to be stopped: it failed, the deadline "
-        "has passed, green does not start, or the Raft cluster is in danger.",
+        "Checks whether the deployment is in progress, succeeded or must be stopped. It is "
+        "stopped if it fails or times out, green tasks fail to start, or the cluster is "
+        "unhealthy.",
         DEPLOYMENT,
     ),
     State(
         "CountFailedPoll",
         StateType.PASS,
-        "Counts a poll that failed because the function did not run, or crashed.",
+        "Counts a poll that failed because the Lambda function did not run or crashed.",
         DEPLOYMENT,
     ),
     State(
         "PollAgain",
         StateType.CHOICE,
-        "Polls again, unless too many polls have failed. Then the deployment is stopped.",
+        "Polls again, unless too many polls have failed, in which case the deployment is stopped.",
         DEPLOYMENT,
     ),
     State(
         "StopDeployment",
         StateType.TASK,
-        "Stops the deployment if it still runs, so that the traffic moves back to blue.",
+        "Stops the deployment if it is still running, which shifts traffic back to blue.",
         _ROLLBACK,
     ),
     State(
         "DidItSucceed",
         StateType.CHOICE,
-        "A deployment that has succeeded meanwhile is not rolled back: the old tasks are gone.",
+        "Skips the rollback if the deployment has already succeeded, because the old tasks are "
+        "gone.",
         _ROLLBACK,
     ),
     State(
@@ -264,48 +264,48 @@ DEPLOY = (
     State(
         "PollRollback",
         StateType.TASK,
-        "Follows the rollback until it has ended. If green holds votes, they go back to blue "
-        "first; until then locks keep the green tasks alive. If AWS does not respond, this state "
-        "waits.",
+        "Polls the rollback until it finishes. Any green voters stay locked until their votes "
+        "have moved back to blue. If AWS does not respond, this state waits.",
         _ROLLBACK,
         repeats=True,
     ),
     State(
         "IsItUndone",
         StateType.CHOICE,
-        "The rollback continues, has ended well, or came too late: the deployment had succeeded.",
+        "Is the rollback in progress or complete, or did the deployment succeed first?",
         _ROLLBACK,
     ),
     State(
         "CountFailedRollbackPoll",
         StateType.PASS,
-        "Counts a poll of the rollback that failed because the function did not run, or crashed.",
+        "Counts a poll of the rollback that failed because the Lambda function did not run or "
+        "crashed.",
         _ROLLBACK,
     ),
     State(
         "PollRollbackAgain",
         StateType.CHOICE,
-        "Polls again, unless too many polls have failed. Then the operator must act.",
+        "Polls again, unless too many polls have failed, in which case manual action is required.",
         _ROLLBACK,
     ),
     State(
         "GiveUpRollback",
         StateType.PASS,
-        "Makes the error of the last failed poll the failure that is reported.",
+        "Reports the last failed poll's error as the cause of the failure.",
         _ROLLBACK,
     ),
     State(
         "VerifyOutcome",
         StateType.TASK,
-        "Checks that no old task is a member any more, that the Raft cluster is healthy, and that "
-        "users reach the new revision. Voters stay locked, unless raft.reconcile is off.",
+        "Checks that all old members have been removed, that the Raft cluster is healthy, and "
+        "that traffic reaches the new revision. Voters stay locked, unless raft.reconcile is off.",
         _AFTER,
     ),
     State(
         "VerifyRollback",
         StateType.TASK,
-        "Checks that the old Raft cluster is healthy and stable, and that users reach the old "
-        "revision. Voters stay locked, unless raft.reconcile is off.",
+        "Checks that the old Raft cluster is healthy and stable, and that traffic reaches the "
+        "old revision. Voters stay locked, unless raft.reconcile is off.",
         _AFTER,
     ),
     State(
@@ -323,67 +323,71 @@ DEPLOY = (
     State(
         "NotifyFailed",
         StateType.TASK,
-        "Leaves everything safe and reports the current state. If there was no deployment yet, "
-        "nothing was touched. If there was one, the operator must act.",
+        "Cleans up safely and reports the failure. Manual action is required if the deployment "
+        "had already started.",
         _END,
     ),
     State(
         "SkipOrFail",
         StateType.CHOICE,
-        "Another deployment started after ValidateRequest had checked. The request is skipped if "
-        "it asked for that. Otherwise it fails.",
+        "Handles a conflicting deployment that started after ValidateRequest. Skips the request "
+        "if it allows that, and fails otherwise.",
         _END,
     ),
     State(
         "Deployed",
         StateType.SUCCEED,
-        "The new revision serves, and its tasks hold the votes.",
+        "The new revision is serving traffic, and its tasks are the voters.",
         _END,
     ),
     State(
         ROLLED_BACK,
         StateType.FAIL,
-        "The old revision serves, as before. The cause says what happened and what to do.",
+        "The old revision is serving traffic again. See the cause for details and next steps.",
         _END,
     ),
     State(
         "Failed",
         StateType.FAIL,
-        "The deployment could not continue. The cause says why, the current state and what to do.",
+        "The deployment could not continue. See the cause for the reason, the current state and "
+        "next steps.",
         _END,
     ),
     State(
         "FailedUnheard",
         StateType.FAIL,
-        "As Failed, but the notification could not be sent. The cause is the first failure's.",
+        "The deployment failed, and the notification could not be sent. The cause describes the "
+        "original failure.",
         _END,
     ),
     State(
         SKIPPED,
         StateType.SUCCEED,
-        "Another deployment was in progress, or nothing new is deployed at this time, and the "
-        "request asked to be skipped in that case.",
+        "Skipped as requested, because another deployment or a freeze was in progress.",
         _END,
     ),
 )
 """The states of ``deploy``."""
 
 ROLLING = (
-    State("WhichPhase", StateType.CHOICE, "Goes to the state of the poll's phase.", DEPLOYMENT),
+    State(
+        "WhichPhase", StateType.CHOICE, "Branches on the deployment's current phase.", DEPLOYMENT
+    ),
     *(
         State(name, StateType.TASK, comment, DEPLOYMENT, repeats=True, function=POLL_DEPLOYMENT)
         for name, comment in {
-            "Baking": "The first new node votes, and leads if it may, while the old version still "
-            "has a quorum by itself. If it crashes or harms the cluster, the version is bad.",
-            "WaitingForApproval": "No node is replaced until `quorumshift approve`. The cluster is "
-            "guarded meanwhile.",
+            "Baking": "Monitors the first new node, as leader if possible, while the old nodes "
+            "still form a quorum. The deployment fails if that node crashes or makes the cluster "
+            "unhealthy.",
+            "WaitingForApproval": "No node is replaced until you run `quorumshift approve`. The "
+            "cluster stays guarded.",
             "Frozen": "No node is replaced until the freeze ends. The cluster stays guarded.",
         }.items()
     ),
     State(
         "SaveSnapshotAgain",
         StateType.TASK,
-        "Tries the snapshot again. Until it is saved, no healthy node is replaced.",
+        "Retries the snapshot. Until it is saved, no healthy node is replaced.",
         DEPLOYMENT,
         repeats=True,
         function=SAVE_SNAPSHOT,
@@ -391,56 +395,56 @@ ROLLING = (
     State(
         "RollingBack",
         StateType.TASK,
-        "Replaces one node at a time until all run the revisions from before, the broken one "
-        "first. If AWS does not respond, this state waits.",
+        "Restores the previous revisions one node at a time, starting with the failed node. If "
+        "AWS does not respond, this state waits.",
         _ROLLBACK,
         repeats=True,
         function="PollRollback",
     ),
     State("WasItSuperseded", StateType.CHOICE, "Has a later deployment taken over?", _END),
-    State(SUPERSEDED, StateType.FAIL, "A later deployment has the nodes now.", _END),
-    State("IsItHeld", StateType.CHOICE, "Is the deployment left unfinished?", _END),
+    State(SUPERSEDED, StateType.FAIL, "A later deployment has taken over.", _END),
+    State("IsItHeld", StateType.CHOICE, "Was the deployment halted without a rollback?", _END),
     State(
         "Held",
         StateType.FAIL,
-        "No further node is replaced. The reconciler keeps the votes locked, and goes on guarding "
-        "the cluster. The cause says how to end the hold.",
+        "The deployment is halted. The periodic reconciler keeps the voters locked. See the "
+        "cause for how to continue or roll back.",
         _END,
     ),
 )
 """The states that only a guard's ``deploy`` has."""
 
 ROLLING_COMMENTS = {
-    "MakeRoom": "Stops the deployment that is in progress, and follows its rollback to its end.",
-    CREATE_DEPLOYMENT: "Starts the deployment in each ECS service, or finds the one that somebody "
-    "else has started. If an earlier attempt has started it, the execution continues with that.",
-    POLL_DEPLOYMENT: "Replaces one node at a time: it releases a lock only when the Raft cluster "
-    "can spare that node, and no rule holds it. Reports show these polls.",
-    "HowIsItGoing": "The deployment continues, has succeeded, was superseded, or has to be "
-    "stopped: the new version is bad, or the deadline has passed.",
-    "StopDeployment": "Rolls the deployment back to the revisions before. Somebody else's is held "
-    "instead, unless the configuration allows its rollback.",
-    "IsItUndone": "The rollback continues, or has ended.",
+    "MakeRoom": "Stops the deployment in progress, and waits for its rollback.",
+    CREATE_DEPLOYMENT: "Starts the deployment in each ECS service, or finds the one that another "
+    "tool started. A retry reuses the deployment from the earlier attempt.",
+    POLL_DEPLOYMENT: "Replaces one node at a time. A node is unlocked only when the cluster can "
+    "tolerate losing it and no rule blocks it. Reports are built from these polls.",
+    "HowIsItGoing": "Checks whether the deployment is in progress, succeeded, was superseded or "
+    "must be stopped. It is stopped if the new version fails or the deployment times out.",
+    "StopDeployment": "Rolls back to the previous revisions. A deployment started by another "
+    "tool is held instead, unless the configuration allows rolling it back.",
+    "IsItUndone": "Has the rollback finished?",
     "VerifyOutcome": "Checks that only new tasks vote, and that the Raft cluster is healthy. "
     "Voters stay locked.",
     "VerifyRollback": "Checks that the Raft cluster is healthy and stable again. Voters stay "
     "locked.",
     **dict.fromkeys(
-        ("PauseForDeployment", "PauseForRollback"), "Waits until the next poll, after one failed."
+        ("PauseForDeployment", "PauseForRollback"), "Waits before retrying a failed poll."
     ),
 }
 """State of ``deploy`` → what it does instead in a guard."""
 
 REPAIRS = (
-    State("BeginRepair", StateType.PASS, "Notes the name of this execution."),
+    State("BeginRepair", StateType.PASS, "Records the execution's name."),
     State(
         REPAIR,
         StateType.TASK,
-        "Removes dead voters, gives new tasks their votes and locks them, one step at a time, by "
-        "the rules of a deployment.",
+        "Removes dead voters, then promotes and locks their replacements. It takes one step at a "
+        "time, with the same safety rules as a deployment.",
         repeats=True,
     ),
-    State("IsItRepaired", StateType.CHOICE, "Is anything left to do, or to wait for?"),
+    State("IsItRepaired", StateType.CHOICE, "Is the repair complete?"),
     State("WaitForRepair", StateType.WAIT, "Waits until the next poll."),
     State(
         "Repaired",
@@ -454,78 +458,77 @@ HANDOVER = (
     State(
         OBSERVE,
         StateType.TASK,
-        "Observes all nodes: who votes, who leads, who lags behind, which tasks are locked. "
-        "Nothing is remembered from the iteration before.",
+        "Reads every node's role, replication lag and lock. Nothing is cached from the previous "
+        "iteration.",
         repeats=True,
     ),
     State(
         PLAN,
         StateType.TASK,
-        "Chooses the next step on the safest path. If the way to green is blocked before the "
-        "quorum needs it, or somebody has stopped the deployment, the votes go back to blue. "
+        "Chooses the next step on the safest path. Moves the votes back to blue if the "
+        "deployment was stopped, or if the handover is blocked while blue still has a quorum. "
         "Notifies the operator if the reverse handover is blocked.",
         repeats=True,
     ),
     State(
         "WhatNext",
         StateType.CHOICE,
-        "There is a step to do, something to wait for, nothing left to do, no way on, or the votes "
-        "belong to another deployment by now.",
+        "Branches on the plan: run a step, wait, finish, fail, or yield to another deployment.",
     ),
     State(
         ACT,
         StateType.TASK,
-        "Does this one step: locks a task, adds, promotes or removes a member, moves the "
-        "leadership, or removes a lock. Repeating a step does no harm. After a step that got no "
-        "answer the next poll comes first.",
+        "Runs one step: locks or unlocks a task, adds, promotes or removes a member, or "
+        "transfers leadership. Steps are idempotent. If a step gets no response, the cluster is "
+        "polled before a retry.",
         repeats=True,
     ),
     State(
         "Settle",
         StateType.WAIT,
-        "Waits until the next poll if the plan waits for something. After a step it does not wait.",
+        "Pauses before the next poll if the plan says to wait. There is no pause after a step.",
     ),
-    State("WhichGoal", StateType.CHOICE, "The votes are where they should be: with green or blue?"),
+    State("WhichGoal", StateType.CHOICE, "Did the votes move to green or to blue?"),
     State(
         "AnswerSucceeded",
         StateType.TASK,
-        "Observes once more and locks every vote. If blue may end, it passes the hook.",
+        "Checks the cluster again and locks every voter. Passes the hook if the blue tasks can "
+        "safely stop.",
     ),
     State(
         "MayBlueEnd",
         StateType.CHOICE,
-        "The hook was told that blue may end, or the last poll showed that there is more to do.",
+        "Did the hook pass, or did the last poll find more steps to run?",
     ),
     State(
         "Conclude",
         StateType.TASK,
-        "Ends the handover. It fails the hook if a hook asked and green does not hold "
-        "the votes. Between deployments it removes the locks that are not needed any more, or "
-        "reports what is wrong.",
+        "Ends the handover, and fails any waiting hook if the votes did not move to green. "
+        "Between deployments, removes unneeded locks or reports the problem.",
     ),
     State(
         "WasItAskedFor",
         StateType.CHOICE,
-        "The votes are with blue. Was that the goal, or did the handover to green fail?",
+        "The blue tasks are the voters. Was that the goal, or did the handover to green fail?",
     ),
-    State("HandedOver", StateType.SUCCEED, "Green holds the votes. Blue may end."),
+    State("HandedOver", StateType.SUCCEED, "The green tasks are the voters, so blue can stop."),
     State(
         "VotesInPlace",
         StateType.SUCCEED,
-        "The tasks that should hold the votes hold them: blue in a rollback, those that serve "
-        "between deployments.",
+        "The correct tasks are the voters: blue after a rollback, or the serving tasks between "
+        "deployments.",
     ),
     State(
         "Overtaken",
         StateType.SUCCEED,
-        "The votes no longer belong to this deployment: it has succeeded, or another one is in "
-        "progress. No vote and no lock was touched.",
+        "This deployment has already succeeded, or another one is in progress. No voters or "
+        "locks were changed.",
     ),
-    State("NotHandedOver", StateType.FAIL, "Green does not hold the votes. The cause says why."),
+    State("NotHandedOver", StateType.FAIL, "The handover to green failed. See the cause."),
     State(
         "Unanswered",
         StateType.FAIL,
-        "The hook could not be answered. The watchdog tries once more.",
+        "The hook's result could not be reported. The watchdog retries once.",
     ),
 )
 """The states of ``handover``."""

@@ -166,16 +166,16 @@ class _Request(BaseHTTPRequestHandler):
         elif asked.path == f"{self._page.path}/events":
             self._stream(parse_qs(asked.query).get("after", ["0"])[0])
         else:
-            self._refuse(HTTPStatus.NOT_FOUND, "there is nothing here")
+            self._refuse(HTTPStatus.NOT_FOUND, "not found")
 
     def do_POST(self) -> None:
         """Run a button's action, unless the request comes from another origin."""
         if not self._is_for_us():
             return
         if self.path != f"{self._page.path}/act":
-            self._refuse(HTTPStatus.NOT_FOUND, "there is nothing here")
+            self._refuse(HTTPStatus.NOT_FOUND, "not found")
         elif self.headers.get("Origin") not in {f"http://{host}" for host in self._page.hosts}:
-            self._refuse(HTTPStatus.FORBIDDEN, "this page alone may ask for that")
+            self._refuse(HTTPStatus.FORBIDDEN, "only the deployment page can make this request")
         else:
             self._act()
 
@@ -194,7 +194,7 @@ class _Request(BaseHTTPRequestHandler):
         """Whether the Host header names this machine: a foreign name may also resolve to it."""
         if self.headers.get("Host") in self._page.hosts:
             return True
-        self._refuse(HTTPStatus.FORBIDDEN, f"ask for {self._page.hosts[0]}")
+        self._refuse(HTTPStatus.FORBIDDEN, f"unexpected Host header; use {self._page.hosts[0]}")
         return False
 
     def _stream(self, after: str) -> None:
@@ -237,8 +237,7 @@ class _Request(BaseHTTPRequestHandler):
 _STOP = {
     "name": "stop",
     "label": "Stop",
-    "does": "Stop this deployment and roll it back: the traffic goes back to blue, and so do the "
-    "votes.",
+    "does": "Stop this deployment and move the traffic and the votes back to blue.",
 }
 _APPROVE = {"label": "Approve", "style": "go"}
 _REJECT = {"label": "Reject", "style": "back"}
@@ -246,11 +245,15 @@ _ANSWERS = {
     "approve": (
         TRAFFIC,
         True,
-        "Let users have the new version. The Raft cluster is checked first.",
+        "Shift traffic to the new version. The Raft cluster is checked first.",
     ),
-    "reject": (TRAFFIC, False, "Roll this deployment back. Users never get the new version."),
-    "approve-handover": (HANDOVER, True, "Move the votes to green. After that the old tasks end."),
-    "reject-handover": (HANDOVER, False, "Roll this deployment back. The users go back to blue."),
+    "reject": (
+        TRAFFIC,
+        False,
+        "Roll this deployment back. The new version gets no production traffic.",
+    ),
+    "approve-handover": (HANDOVER, True, "Move the votes to green. The old tasks then stop."),
+    "reject-handover": (HANDOVER, False, "Roll this deployment back. Traffic returns to blue."),
 }
 """Button → its pause, whether it approves, and what it does. Each pause has its own buttons, so
 that a stale page cannot decide the next pause."""
@@ -310,7 +313,7 @@ class WebView:
             if action in _ANSWERS:
                 pause, approves, _ = _ANSWERS[action]
                 return self._answer(pause, approved=approves)
-        raise InvalidRequest(f"this page cannot {action}")
+        raise InvalidRequest(f"unknown action: {action}")
 
     def _answer(self, pause: Pause, *, approved: bool) -> str:
         running = self._service.deployments.active()

@@ -17,7 +17,7 @@ from quorumshift.report.reading import is_declared
 
 Status = Mapping[str, Any]
 
-FOLLOW_IT = "nothing; `quorumshift watch` follows the deployment"
+FOLLOW_IT = "nothing to do; follow the deployment with `quorumshift watch`"
 
 
 def answers(found: Status) -> dict[str, Any]:
@@ -51,16 +51,20 @@ def answer_rows(found: Status) -> list[tuple[str, str]]:
     healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
     if is_declared(evidence):
         whole = found["cluster"]["decision"] == Decision.PROCEED
-        quorum = f"not known for this server: {nodes_are(healthy)} ready"
-        tolerance = f"not known; {'one node may stop' if whole else 'NO more node may stop'}"
+        quorum = f"unknown for this server type: {nodes_are(healthy)} ready"
+        tolerance = (
+            f"unknown; {'one node can be restarted' if whole else 'do NOT stop another node'}"
+        )
     elif said["quorum"]:
-        quorum = f"yes: {healthy} of {voters} voters are healthy, and it takes {evidence['quorum']}"
-        spare = {0: "NO more node", 1: "1 more node"}.get(n := said["tolerance"], f"{n} more nodes")
-        tolerance = f"{spare} may fail"
+        quorum = f"OK: {healthy} of {voters} voters healthy ({evidence['quorum']} required)"
+        spare = {0: "NO more nodes", 1: "1 more node"}.get(
+            n := said["tolerance"], f"{n} more nodes"
+        )
+        tolerance = f"{spare} can fail without losing quorum"
     elif said["quorum"] is False:
-        quorum, tolerance = "NO: the cluster takes no writes", "none"
+        quorum, tolerance = "LOST: the cluster cannot accept writes", "none"
     else:
-        why = "no leader is confirmed" if evidence else "the cluster cannot be observed"
+        why = "no leader is confirmed" if evidence else "cannot read the cluster's state"
         quorum, tolerance = f"unknown: {why}", "unknown"
     unlock = from_json(Unlock, found["unlock"]).text if found.get("unlock") else ""
     rows = [("quorum", quorum), ("tolerance", tolerance), ("next", said["next"])]
@@ -77,7 +81,7 @@ def _next(found: Status, quorum: bool | None) -> str:
     if found["cluster"] is None:
         return "run `quorumshift doctor`"
     if quorum is False:
-        return "stop no task, and run `quorumshift recover`; it asks before it acts"
+        return "do not stop any tasks; run `quorumshift recover`, which asks before making changes"
     if found.get("hold") and not execution:
         return str(found["hold"]["ways"])
     if deployment.get("waits"):
@@ -87,9 +91,9 @@ def _next(found: Status, quorum: bool | None) -> str:
     if found.get("gaps"):
         return str(found["gaps"][0]["fix"])
     if deployment:
-        return "nothing; a deployment is under way"
+        return "nothing to do; a deployment is in progress"
     if found["cluster"].get("decision") != Decision.PROCEED:
-        return "run `quorumshift verify`, and deploy nothing until it passes"
+        return "run `quorumshift verify`, and do not deploy until it passes"
     if table(found, "due").get("rule"):
-        return "read `due` below: some nodes must be replaced"
+        return "some nodes must be replaced (see `due` below)"
     return "read `risk` below before you deploy" if found.get("risk") else "nothing"

@@ -30,16 +30,19 @@ class SnapshotStatus:
 
 def status_text(status: SnapshotStatus) -> str:
     """Return the line ``snapshot`` of ``status``."""
-    age = "there is none"
+    age = "none yet"
     if status.age_seconds is not None:
-        age = f"the newest is {_duration(status.age_seconds)} old"
-    text = f"{age}; one is saved {'daily' if status.daily else 'only before a deployment'}."
+        age = f"the latest is {_duration(status.age_seconds)} old"
+    text = f"{age} (saved {'daily' if status.daily else 'only before deployments'})."
     if status.failure:
-        text += f" The daily one has FAILED: {status.failure.rstrip('. ')}."
+        text += f" The daily snapshot FAILED: {status.failure.rstrip('. ')}."
     if status.kept:
-        text += f" That of {status.kept[0].saved_at} is kept: data may have been lost after it."
+        text += (
+            f" The snapshot from {status.kept[0].saved_at} will not expire, because data may have "
+            "been lost since then."
+        )
     if status.newest and (status.failure or status.kept):
-        text += " `quorumshift recover` shows how to restore one."
+        text += " Run `quorumshift recover` for restore instructions."
     return text
 
 
@@ -59,30 +62,36 @@ def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple
     older = snapshots[snapshots.index(chosen) + 1 :]
     before_losses = [snapshot for snapshot in last_before_losses(snapshots) if snapshot in older]
     sentences = [
-        "It may be of an emptied cluster. The cluster began anew, or shrank to less than half, "
-        f"after {_offer(snapshot)}"
+        "This snapshot may have been taken after data was lost. The cluster was recreated, or "
+        f"its data shrank by more than half, after {_offer(snapshot)}"
         for snapshot in before_losses[:_MOST_NAMED]
     ]
     if more := before_losses[_MOST_NAMED:]:
-        sentences.append(f"The bucket keeps {len(more)} more such, back to {_offer(more[-1])}")
+        sentences.append(
+            f"{len(more)} more from before a possible data loss are available. The oldest is "
+            f"{_offer(more[-1])}"
+        )
     if not series_of(chosen):
-        text = "If it was saved after the loss, it is of the emptied cluster."
+        text = "If this snapshot was taken after the data loss, it does not contain the lost data."
         if older:
-            text += f" Before it there is {_offer(best_of(older, daily=True))}"
+            text += f" An earlier option is {_offer(best_of(older, daily=True))}"
         sentences.append(text)
     newer = snapshots[: snapshots.index(chosen)]
     sentences += (
-        f"Newer, but of use only if the loss came later: {_offer(snapshot)}"
+        f"A newer option, useful only if it predates the data loss, is {_offer(snapshot)}"
         for snapshot in newer[:_MOST_NAMED]
     )
     if rest := newer[_MOST_NAMED:]:
-        sentences.append(f"The bucket has {len(rest)} more such, back to {_offer(rest[-1])}")
+        sentences.append(
+            f"The bucket has {len(rest)} more that are newer. The oldest of those is "
+            f"{_offer(rest[-1])}"
+        )
     return tuple(sentences)
 
 
 def _offer(snapshot: SavedSnapshot) -> str:
     return (
-        f"the snapshot of {snapshot.saved_at} ({snapshot.size:,} bytes). For that one, add "
+        f"the snapshot from {snapshot.saved_at} ({snapshot.size:,} bytes). To use it, add "
         f"--snapshot {snapshot.location}"
     )
 
@@ -91,14 +100,16 @@ def restore_page(restore: ManualRestore) -> str:
     """Render the snapshot and the steps. A command is never folded."""
     snapshot = restore.snapshot
     lines = [
-        f"The snapshot to restore is of {snapshot.saved_at}, and has {snapshot.size:,} bytes:",
+        f"Snapshot to restore (taken {snapshot.saved_at}, {snapshot.size:,} bytes):",
         f"  {snapshot.location}",
-        "A restore loses all that was written since.",
+        "Restoring it discards everything written since then.",
     ]
     for caution in restore.cautions:
         lines += folded("CAUTION: ", caution)
     if not restore.steps:
-        lines += folded("", f"If data are lost, add --snapshot {snapshot.location} for the steps.")
+        lines += folded(
+            "", f"If data was lost, add --snapshot {snapshot.location} to see the restore steps."
+        )
     for number, step in enumerate(restore.steps, 1):
         lines += ["", *folded(f"{number}. ", step.text)]
         lines += [f"     {command}" for command in step.commands]

@@ -26,11 +26,11 @@ class Estimate:
     @property
     def text(self) -> str:
         """What follows the word "takes"."""
-        approval = ", and the wait for your approval" if self.asks else ""
+        approval = ", plus the time needed for approval" if self.asks else ""
         return (
-            f"about {self.minutes} minutes, if ECS replaces a task in {TASK_MINUTES}. Your "
-            f"pipeline's timeout must allow for that and a rollback: give it "
-            f"{self.timeout_minutes} minutes{approval}. See `quorumshift manual pipelines`"
+            f"about {self.minutes} minutes, assuming {TASK_MINUTES} minutes per task replacement. "
+            f"To leave time for a rollback, set your pipeline's timeout to {self.timeout_minutes} "
+            f"minutes{approval}. See `quorumshift manual pipelines`"
         )
 
 

@@ -138,7 +138,7 @@ def reached(
         return observation
     health = health_of(observation, objective.policy)
     if health.leader is None or health.leader.report is None:
-        raise ValueError("a path needs a leader: " + health.why_leaderless)
+        raise ValueError("cannot plan a handover without a leader: " + health.why_leaderless)
     leader = observation.node(row.leader)
     healthy_report = replace(
         health.leader.report, leader=_raft_id(leader) if leader else None, voters=None
@@ -363,7 +363,11 @@ def _what_a_plan_sees(node: Node, at: float) -> object:
     )
 
 
-COMMIT, NEW_IMAGE, SCALES = "a commit is deployed", "the image is new", "the service scales"
+COMMIT, NEW_IMAGE, SCALES = (
+    "a commit is deployed",
+    "the image is new",
+    "the service uses auto scaling",
+)
 """The conditions of actions that ``quorumshift plan`` cannot evaluate in advance."""
 
 
@@ -393,7 +397,7 @@ _BUILD = Change("builds the image", ("codebuild:StartBuild",), COMMIT)
 _REGISTER = Change("registers a revision", ("ecs:RegisterTaskDefinition",), NEW_IMAGE)
 _SNAPSHOT = Change("saves a snapshot", ("s3:PutObject",))
 _SCALING = Change(
-    "suspends scaling until the end",
+    "suspends auto scaling during the deployment",
     (
         "application-autoscaling:RegisterScalableTarget",
         "application-autoscaling:TagResource",
@@ -401,14 +405,15 @@ _SCALING = Change(
     ),
     SCALES,
 )
-_ASK = Change("asks your own functions", ("lambda:InvokeFunction",))
+_ASK = Change("invokes your Lambda checks", ("lambda:InvokeFunction",))
 _LOCKS = Change(
-    "locks and releases tasks", ("ecs:UpdateTaskProtection", "ecs:TagResource", "ecs:UntagResource")
+    "locks and unlocks tasks", ("ecs:UpdateTaskProtection", "ecs:TagResource", "ecs:UntagResource")
 )
-_END = Change("ends the task of the old leader", ("ecs:StopTask",))
+_END = Change("stops the old leader's task", ("ecs:StopTask",))
 _WAKE = ("sqs:ReceiveMessage", "states:SendTaskSuccess")
 _TELL = Change(
-    "keeps evidence and tells people", ("logs:CreateLogStream", "logs:PutLogEvents", "sns:Publish")
+    "writes logs and sends notifications",
+    ("logs:CreateLogStream", "logs:PutLogEvents", "sns:Publish"),
 )
 
 
@@ -429,14 +434,15 @@ def changes(
         *[_SNAPSHOT] * saves,
         _SCALING,
         Change(
-            f"has {engine.title} start green, move the traffic and end blue", engine.start_calls
+            f"uses {engine.title} to start green, shift traffic and stop blue", engine.start_calls
         ),
         *[_ASK] * asks,
         _LOCKS,
         Change("moves the votes", ("states:StartExecution", *raft)),
         *[_END] * (StepKind.END in kinds),
         Change(
-            "wakes itself for news", (*["lambda:InvokeFunction"] * engine.has_async_hooks, *_WAKE)
+            "resumes the execution when an event arrives",
+            (*["lambda:InvokeFunction"] * engine.has_async_hooks, *_WAKE),
         ),
         _TELL,
     )

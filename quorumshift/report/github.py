@@ -11,7 +11,7 @@ from typing import TextIO
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.text import as_json, job_data, job_line, markdown, page
 from quorumshift.report.reading import Document
-from quorumshift.report.record import facts, line, titled, word, worth_a_line
+from quorumshift.report.record import facts, line, shown_cause, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 from quorumshift.report.views import view_of
 
@@ -93,7 +93,7 @@ def as_markdown(record: Document, timeline: Timeline, console: str = "", footer:
     ending = ExecutionResult(record["ending"])
     parts = [
         f"## {_SIGNS.get(ending, '❌')} {markdown(titled(record))}",
-        markdown(record["cause"]),
+        markdown(shown_cause(record, record["cause"])),
         _facts(record, console),
         _checks(record["checks"], view_of(record).check),
         "### States\n\n" + picture(timeline.visits, _COLOURS.get(ending, "#cf222e")),
@@ -101,7 +101,7 @@ def as_markdown(record: Document, timeline: Timeline, console: str = "", footer:
         footer,
     ]
     page = "\n\n".join(part for part in parts if part) + "\n"
-    return page if len(page) <= LONGEST else page[:LONGEST] + "\n\n… the rest was too long\n"
+    return page if len(page) <= LONGEST else page[:LONGEST] + "\n\n… truncated\n"
 
 
 def picture(visits: Sequence[Visit], colour: str) -> str:
@@ -143,8 +143,8 @@ def _evidence(check: Document) -> str:
     text = as_json(check["evidence"], indent=1)[:_LONGEST_EVIDENCE]
     fenced = text.replace("```", "` ` `")
     return (
-        f"<details><summary>Evidence of {markdown(check['name'])}</summary>\n\n"
-        f"```json\n{fenced}\n```\n\n</details>"
+        "<details><summary>Evidence for "
+        f"{markdown(check['name'])}</summary>\n\n```json\n{fenced}\n```\n\n</details>"
     )
 
 

@@ -49,17 +49,15 @@ from quorumshift.report.plan import (
 from quorumshift.report.reading import Document, last_poll, ruled
 from quorumshift.report.wrapping import folded
 
-RELEASED = "its task was released to be replaced, or has only just got its vote"
+RELEASED = "the task is being replaced, or has only just become a voter"
 """Why a healthy vote has no lock during a deployment."""
 _MOVES_A_NODE = 20
 """More than a node needs. It ends a prediction that makes no progress."""
 _STARTS = "ECS starts a new task first."
-_LOSSES = (
-    "If one node died at that moment: how many more might fail, and what the deployment would do"
-)
+_LOSSES = "If a node fails at a given step: how many more can fail, and what the deployment does"
 _MEANINGS = MEANINGS | {
-    "wait": "waits until ECS has replaced it, for at most deployment.node_minutes",
-    ".": "no member at that step",
+    "wait": "waits up to deployment.node_minutes for ECS to replace the node",
+    ".": "not a member at that step",
 }
 _COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 
@@ -97,7 +95,7 @@ def preview_nodes(
     elif len(future.path) > 1 or future.order:
         decision, reason = PlanDecision.WAIT, first.reason if under_way else _STARTS
     else:
-        decision, reason = PlanDecision.DONE, "Only current tasks vote."
+        decision, reason = PlanDecision.DONE, "All voters are up to date."
     path = () if seen.declared else tuple(future.path)  # each row claims a quorum
     needs_green = not seen.declared and derive_facts(present, dialect, policy).needs_green
     imagined = (replace(node, role=RaftRole.NON_MEMBER) for node in future.imagined)
@@ -206,7 +204,7 @@ class _Future:
             elif not (under_way and self._come_up()) and not self._schedule():
                 done = move.whole and not any(one.outdated for one in services)
                 return "" if done else move.reason
-        return "The steps go round in a circle."
+        return "The plan repeats the same steps without making progress."
 
     def _bake(self, facts: Facts) -> Gate | None:
         """The gate that holds once a new node votes."""
@@ -377,13 +375,13 @@ def summary(prospect: PlanPreview) -> str:
     ids = stable_names({node.address: node.task for node in prospect.observation.nodes}, {})
     names = [turn.service if several else ids[turn.address] for turn in prospect.order]
     if prospect.observation.declared:
-        return f"{', then '.join(names)}; each only while all others are ready"
+        return f"{', then '.join(names)}; each node restarts only when all the others are ready"
     lowest = min(row.tolerance for row in prospect.plan.path)
-    text = f"{', then '.join(names)}; tolerance never below {lowest}"
+    text = f"{', then '.join(names)}; minimum fault tolerance {lowest}"
     if lowest < 1:
-        text += ", so one more failure at that moment loses the quorum"
+        text += ", so one more failure at that point would lose the quorum"
     if any(turn.leads for turn in prospect.order):
-        text += "; leadership cannot be moved, so writes wait for an election"
+        text += "; leadership cannot be transferred, so writes pause for an election"
     return text
 
 
@@ -398,21 +396,23 @@ def as_text(
     what = f"{step_text(found.step, nodes)}. " if found.step else ""
     head = [about, f"{HEADS[found.decision]}: {what}{named(found.sentence, names)}"]
     if not prospect.safe:
-        head.append("No further lock would be released until that has changed.")
+        head.append("No more nodes will be unlocked until this is resolved.")
     if prospect.irreversible:
-        head.append("This deployment cannot be undone once the last old voter has left.")
+        head.append("This deployment cannot be rolled back once the last old voter is removed.")
     restarted = [nodes[turn.address] for turn in prospect.order if turn.restarts]
-    does = f"{prospect.observation.verb}s"
     facts = {
         "order": summary(prospect),
-        "baking": f"the first new node {does} for {prospect.bake_seconds} s before the next begins"
+        "baking": f"the first new node must stay healthy for {prospect.bake_seconds} s before the "
+        "next is replaced"
         if prospect.bake_seconds
         else "",
         "takes": takes,
         "waits": ", ".join(
             f"{nodes[one.address]} ({one.rule})" for one in prospect.due if one.rule
         ),
-        "restart": f"{and_list(restarted)}: the task stops while it {does}" if restarted else "",
+        "restart": f"{and_list(restarted)}: each is down while ECS replaces its task"
+        if restarted
+        else "",
         "assumes": counted(len(prospect.imagined), "new task") if prospect.imagined else "",
     }
     parts = [
@@ -428,10 +428,12 @@ def as_text(
 
 def guarded_text(bake_seconds: int, *, rolls_back: bool) -> str:
     """Say what the guard does in a deployment, whatever the cluster."""
-    bake = f" The first new node votes for {bake_seconds} s before the next begins."
+    bake = (
+        f" The first new node must stay healthy for {bake_seconds} s before the next is replaced."
+    )
     return (
-        "Every voter is locked, so ECS waits. One node is released at a time, while all others "
-        f"are healthy.{bake if bake_seconds else ''} A bad version is "
+        "Every voter is locked, so ECS cannot stop it. The guard unlocks one node at a time, "
+        f"when all the others are healthy.{bake if bake_seconds else ''} A bad version is "
         f"{'rolled back' if rolls_back else 'held'}."
     )
 
@@ -445,7 +447,7 @@ def uninstalled_page(found: Document, width: int) -> str:
         *(("first", f"{fix}.") for fix in found["fixes"]),
         ("next", "run `quorumshift install`"),
     ]
-    head = "No guard is installed here. This is what the next deployment would do."
+    head = "No guard is installed. This is what the next deployment would do."
     lines = (line for name, text in rows for line in labelled(name, text, width))
     return "\n".join([*folded("", head, width), "", *lines])
 

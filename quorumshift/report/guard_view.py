@@ -14,8 +14,10 @@ from quorumshift.domain.deployment.approval import Pause
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
+from quorumshift.domain.messages.rollback import VersionNames
 from quorumshift.domain.rules import Phase
 from quorumshift.guard.views.messages import GuardMessages
+from quorumshift.guard.views.version_names import version_names
 from quorumshift.report.nodes import Nodes
 from quorumshift.report.reading import (
     Document,
@@ -40,8 +42,6 @@ class GuardView(View):
     stages = "nodes"
     new = "new"
     without_task = "missing"
-    who_waits = "It"
-    stop_does = "roll it back"
 
     def sides(self) -> dict[str, str]:
         """A rollback also replaces tasks, so it has words of its own."""
@@ -73,7 +73,7 @@ class GuardView(View):
         label = table(self._labels, arn)
         if label.get("name", "") == label.get("task", ""):
             return f"{label.get('name') or short(arn)}, a new task,"
-        return f"a new task of {label['name']}"
+        return f"a new task for {label['name']}"
 
     def named(self, text: str) -> str:
         return named(
@@ -101,6 +101,9 @@ class GuardView(View):
     def undone_by(self, rollback: object) -> object:
         return None
 
+    def versions(self, state: DeployState) -> VersionNames:
+        return version_names(state)
+
     def handovers_of(self) -> str:
         return ""
 
@@ -114,7 +117,11 @@ class GuardView(View):
         if pause is None:
             return "Stop this deployment and roll it back, one node at a time."
         then = self.messages.after_approval(pause)
-        return f"Go on: {then}." if approves else "Replace no further node with it."
+        return (
+            f"Continue the deployment: {then}."
+            if approves
+            else "Do not deploy this version to any more nodes."
+        )
 
     def comment(self, state: str) -> str:
         return ROLLING_COMMENTS.get(state) or super().comment(state)

@@ -211,21 +211,20 @@ def node_rows(
 def count_line(
     seen: ClusterObservation, assumed: Collection[str] = (), *, all_serve: bool = False
 ) -> str:
-    """Summarize the tasks: ``4 tasks; 3 should vote, 3 do``, and the desired count if it differs.
+    """Summarize the tasks: ``4 tasks, 3 voting (target 3)``, and the desired count if it differs.
     ``assumed``: addresses of tasks that do not exist yet. ``all_serve``: green tasks count too."""
     running = [node for node in seen.nodes if node.task and node.address not in assumed]
     serving = [node for node in running if all_serve or node.colour is Colour.BLUE]
-    wanted = f", {seen.desired} are wanted" if len(serving) != seen.desired else ""
+    wanted = f" ({seen.desired} desired)" if len(serving) != seen.desired else ""
     if seen.declared:
         return f"{_tasks(running)}{wanted}"
-    line = f"{_tasks(running)}{wanted}; {seen.desired_voters} should vote, {len(seen.voters)} do"
+    line = f"{_tasks(running)}{wanted}, {len(seen.voters)} voting (target {seen.desired_voters})"
     if seen.read_replicas:
-        learn, stay = ("learns", "stays") if len(seen.read_replicas) == 1 else ("learn", "stay")
-        line += f"; outside the service {and_list(seen.read_replicas)} {learn}, and {stay}"
+        line += f"; learners outside the service (left unchanged): {and_list(seen.read_replicas)}"
     if seen.more_votes_at is None:
         return line
     at = datetime.fromtimestamp(seen.more_votes_at, UTC)
-    return f"{line}; the others wait until {at:%H:%M}Z, because the service was scaled in"
+    return f"{line}; no more voters are added until {at:%H:%M}Z, because the service was scaled in"
 
 
 def node_table(
@@ -268,7 +267,14 @@ def lock_remarks(rows: Sequence[NodeRow]) -> list[str]:
             reasons.setdefault(row.why_unlocked, []).append(row.name)
     told = [f"{_are(names)} not locked: {reason}." for reason, names in reasons.items()]
     others = [row.name for row in rows if row.locked_until is not None and not row.ours]
-    return [*told, *([f"{_are(others)} protected by somebody else."] if others else [])]
+    return [
+        *told,
+        *(
+            [f"{_are(others)} under scale-in protection that quorumshift did not set."]
+            if others
+            else []
+        ),
+    ]
 
 
 def _are(names: Sequence[str]) -> str:
@@ -295,10 +301,10 @@ def _cells(row: NodeRow, assumed: bool) -> tuple[str, ...]:
 
 def _task(row: NodeRow) -> str:
     if row.stopping:
-        return "told to stop"
+        return "stopping"
     if row.task is None:
-        return "ended"
+        return "stopped"
     if row.locked_until is not None:
         until = datetime.fromtimestamp(row.locked_until, UTC)
         return f"locked until {until:%Y-%m-%d %H:%M}Z"
-    return "runs" if row.ready else "not ready"
+    return "running" if row.ready else "not ready"

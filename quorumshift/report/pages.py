@@ -39,7 +39,7 @@ from quorumshift.report.wrapping import WIDTH, folded, length
 
 _HEADS = {
     Decision.PROCEED: "Healthy",
-    Decision.WAIT: "Not settled",
+    Decision.WAIT: "Not stable yet",
     Decision.ABORT: "Not healthy",
 }
 
@@ -53,9 +53,11 @@ def verdict_as_text(
     lines = folded(f"{_HEADS[verdict.decision]}: ", named(verdict.sentence, names))
     lines += folded("  cluster    ", named(cluster_line(to_json(verdict.evidence)), names))
     if held:
-        lines += folded("  deployment ", f"{busy} is held; `quorumshift status` says what to do")
+        lines += folded("  deployment ", f"{busy} is held. Run `quorumshift status` for next steps")
     elif busy:
-        lines += folded("  deployment ", f"{busy} is under way, so another one would be refused")
+        lines += folded(
+            "  deployment ", f"{busy} is in progress, so a new deployment would be rejected"
+        )
     return "\n".join(lines)
 
 
@@ -103,19 +105,24 @@ def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
     deployment, execution, hold = found["deployment"], found["execution"], found["hold"]
     progress = table(execution or {}, "nodeByNode")
     if services := found.get("observing"):
-        return [("deployment", f"under way in {', '.join(services)}; a report follows")]
+        return [
+            (
+                "deployment",
+                f"in progress in {', '.join(services)}; a report is sent when it finishes",
+            )
+        ]
     if hold and not execution:
-        text = f"{hold['deployment']} is HELD: {hold['cause']}. Its votes stay locked."
+        text = f"{hold['deployment']} is HELD: {hold['cause']}. The voters stay locked."
         return [("deployment", text)]
     if deployment is None:
         return [("deployment", _deployment(None, begun=execution is not None))]
-    text = f"{deployment['id']} is under way"
+    text = f"{deployment['id']} is in progress"
     if deployment["undoes"]:
         text = f"{deployment['undoes']} is being rolled back"
     elif progress.get("nodes"):
-        text += f": {progress['replaced']} of {progress['nodes']} nodes are replaced"
+        text += f": {progress['replaced']} of {progress['nodes']} nodes replaced"
     if not (execution or found.get("observeOnly")):
-        text += "; no execution follows it yet, and the locks keep ECS waiting"
+        text += ". The guard has not picked it up yet, and ECS cannot stop the locked tasks"
     return [
         ("deployment", text),
         ("phase", phase_text(progress.get("phase"))),
@@ -125,7 +132,7 @@ def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 def _revision(serving: Mapping[str, Any]) -> str:
     if not serving["taskDefinition"]:
-        return "not known: no task is healthy"
+        return "unknown (no healthy tasks)"
     tags = [f"tag {tag}" for tag in serving.get("imageTags", ())]
     return ", ".join([short(serving["taskDefinition"]), *tags, serving["image"]])
 
@@ -133,10 +140,10 @@ def _revision(serving: Mapping[str, Any]) -> str:
 def _deployment(deployment: Mapping[str, Any] | None, *, begun: bool) -> str:
     """Describe the running deployment. ``begun``: an execution runs, even if it has none now."""
     if deployment is None:
-        return "none at this moment" if begun else "none is under way"
-    undoes = f", rolls {deployment['undoes']} back" if deployment["undoes"] else ""
+        return "none right now" if begun else "none in progress"
+    undoes = f", rolling back {deployment['undoes']}" if deployment["undoes"] else ""
     unread = unread_text(deployment.get("unread", ()))
-    return f"{deployment['id']} at {deployment['stage'] or 'its beginning'}{undoes}{unread}"
+    return f"{deployment['id']} at {deployment['stage'] or 'the start'}{undoes}{unread}"
 
 
 def _traffic(deployment: Mapping[str, Any] | None) -> str:
@@ -148,10 +155,10 @@ def _execution(execution: Mapping[str, Any] | None) -> str:
     if execution is None:
         return ""
     by = execution["request"].get("initiator")
-    asked = f", asked by {by}" if by else ""
+    asked = f", started by {by}" if by else ""
     asked += f"; {stop.text()}" if (stop := stop_request(execution)) else ""
     return (
-        f"{execution['execution']} at {execution['state'] or 'its beginning'} for "
+        f"{execution['execution']} at {execution['state'] or 'the start'} for "
         f"{clock(execution['seconds'])}: {what(execution['request'])}{asked}; follow it with "
         f"`quorumshift watch {execution['execution']}`"
     )
@@ -177,10 +184,10 @@ def _cluster(found: Mapping[str, Any]) -> str:
 def _approval(deployment: Mapping[str, Any]) -> str:
     if not (pause := deployment.get("waits")):
         return ""
-    return f"the deployment waits for `quorumshift approve` or `quorumshift reject` ({pause})"
+    return f"waiting for `quorumshift approve` or `quorumshift reject` ({pause})"
 
 
-_HEAD = ("started", "outcome", "revision", "took", "asked by", "execution")
+_HEAD = ("started", "outcome", "revision", "took", "started by", "execution")
 _LONGEST = 24
 
 
@@ -200,7 +207,7 @@ def history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
 def actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
     """One row for each action of a guard, the newest first, and below a failed one its error."""
     if not actions:
-        return "The guard has logged no action yet."
+        return "The guard has not logged any actions yet."
     width = width or sys.maxsize
     head = ("time (UTC)", "action", "node", "by", "why")
     lines, *rows = stacked([head, *map(_action_row, actions)], width)
@@ -265,12 +272,12 @@ def _cut(text: str) -> str:
 
 _LABEL_WIDTH = 11
 _NO_WAY_BACK = (
-    "this deployment cannot be undone: once the last old voter has left, neither an alarm nor "
-    "`quorumshift stop` rolls it back, and `quorumshift rollback` refuses to"
+    "this deployment is irreversible. Once the last old voter is removed, it cannot be rolled "
+    "back by an alarm, `quorumshift stop` or `quorumshift rollback`"
 )
 
 
-_FIRST = "it is stopped and rolled back first, unless it cannot be undone any more"
+_FIRST = "will be stopped and rolled back first, if that is still possible"
 
 
 def preview_page(preview: Preview, course: Sequence[tuple[str, str]] = ()) -> str:
@@ -279,7 +286,7 @@ def preview_page(preview: Preview, course: Sequence[tuple[str, str]] = ()) -> st
     bake = 0 if preview.irreversible else preview.bake_minutes
     rows = [
         ("account", preview.account and f"{preview.account} in {preview.region}"),
-        ("asked for", preview.asked),
+        ("request", preview.asked),
         ("stops", f"{preview.replaces}: {_FIRST}" if preview.replaces else ""),
         ("from", short(preview.before)),
         ("to", short(preview.after) or "a new revision"),
@@ -300,7 +307,7 @@ def _shifts(preview: Preview, bake: int) -> list[tuple[str, str]]:
     return [
         ("approval", _asks(preview, TRAFFIC, "an hour")),
         ("traffic", f"{_traffic_steps(preview.steps)} ({preview.config})"),
-        ("blue", f"ends {preview.termination_minutes + bake} min after the last step"),
+        ("blue", f"stops {preview.termination_minutes + bake} min after the last step"),
         ("approval", _asks(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
         ("votes", preview.handover),
     ]
@@ -308,9 +315,9 @@ def _shifts(preview: Preview, bake: int) -> list[tuple[str, str]]:
 
 def _changed(preview: Preview) -> list[tuple[str, str]]:
     if preview.changes is None:
-        return [("changes", "the image, once it is built, and nothing else")]
+        return [("changes", "only the image, which has not been built yet")]
     if not preview.changes and preview.others:
-        return [("changes", "none in the revision of the first service")]
+        return [("changes", "none in the first service's revision")]
     if not preview.changes:
         return [("changes", "none: the same revision is deployed again")]
     rows: list[tuple[str, str]] = []
@@ -334,18 +341,18 @@ def _traffic_steps(steps: Sequence[TrafficStep]) -> str:
     if len(steps) == 1:
         return "all to green at once"
     if len(steps) == 2:
-        return f"green {first.green} % at once, {last.green} % after {last.minute} min"
+        return f"green {first.green} % immediately, {last.green} % after {last.minute} min"
     more = steps[1].minute - first.minute
     return (
-        f"green {first.green} % at once, {first.green} % more every {more} min, {last.green} % "
-        f"after {last.minute} min"
+        f"green {first.green} % immediately, {first.green} % more every {more} min, {last.green} "
+        f"% after {last.minute} min"
     )
 
 
 def _asks(preview: Preview, pause: Pause, within: str) -> str:
     if pause.name not in preview.approve:
         return ""
-    return f"it must be approved within {within}, before {pause.then}: `quorumshift approve`"
+    return f"run `quorumshift approve` within {within}, before {pause.then}"
 
 
 def recovery_page(plan: RecoveryPlan) -> str:
@@ -355,8 +362,8 @@ def recovery_page(plan: RecoveryPlan) -> str:
     if plan.lost:
         lost = plan.lost
         lines += [
-            f"The quorum is lost: {len(lost.answering)} of {lost.voters} voters answer, and "
-            f"{lost.quorum} must agree.",
+            f"The quorum is lost: {len(lost.answering)} of {lost.voters} voters responded "
+            f"({lost.quorum} required).",
             *(f"  {line}" for line in voter_lines(lost)),
             "",
         ]

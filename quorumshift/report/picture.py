@@ -16,7 +16,7 @@ from rich.text import Text
 
 from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
-from quorumshift.domain.text import one_line, pass_or_fail
+from quorumshift.domain.text import counted, one_line, pass_or_fail
 from quorumshift.report.reading import (
     Document,
     alarm_remark,
@@ -38,6 +38,7 @@ from quorumshift.report.record import (
     line,
     next_command,
     record,
+    shown_cause,
     title,
     what,
     worth_a_line,
@@ -168,6 +169,8 @@ def _rows(
     seen: Scene, found: Mapping[str, Any], now: float
 ) -> Iterator[tuple[str, RenderableType]]:
     document, view = seen.place.document, view_of(seen.place.document)
+    if found["cause"] and found.get("summary"):
+        yield "result", _Sentence(found["summary"], style="bold")
     yield "deploys", _deploys(found)
     yield "states", _states(seen, now)
     if build_line(document) and not found["revision"]:
@@ -183,18 +186,21 @@ def _rows(
     yield from _hooks(document)
     yield from _alarms(document)
     if failed := failures(document):
-        text = f"{len(failed)} {view.new} stopped; the last one: {failed[-1]['reason']}"
+        text = (
+            f"{counted(len(failed), view.new + ' task')} stopped. Latest reason: "
+            f"{failed[-1]['reason']}"
+        )
         yield "tasks", _Sentence(text, style="red")
     yield from _cluster(document)
     if found["cause"]:
-        yield "cause", _Sentence(found["cause"], style="yellow")
+        yield "cause", _Sentence(shown_cause(found, found["cause"]), style="yellow")
     if seen.execution.running and (pause := view.waits_for_approval()):
-        text = f"waits for `quorumshift approve` or `quorumshift reject` ({pause.name})"
+        text = f"waiting for `quorumshift approve` or `quorumshift reject` ({pause.name})"
         yield "approval", _Sentence(text, style="bold yellow")
     if seen.note:
         yield "note", _Sentence(seen.note, style="yellow")
     elif seen.execution.running and now - seen.seen > SILENCE_SECONDS:
-        text = f"AWS last answered {clock(now - seen.seen)} ago; the deployment goes on"
+        text = f"No response from AWS for {clock(now - seen.seen)}. The deployment continues"
         yield "note", Text(text, style="yellow")
 
 
@@ -256,7 +262,7 @@ def _alarms(document: Document) -> Iterator[tuple[str, RenderableType]]:
         if one["ringing"]
     ]
     off = sum(bool(one.get("off")) for one in known)
-    quiet = f"{len(known)} quiet" if not off else f"{off} switched off in the deployment group"
+    quiet = f"{len(known)} not firing" if not off else f"{off} disabled in the deployment group"
     if known:
         worrying = ringing or off
         yield "alarms", Text("\n".join(map(one_line, ringing)) or quiet, "red" if worrying else "")

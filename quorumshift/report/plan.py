@@ -17,18 +17,18 @@ from quorumshift.report.nodes import NodeRow, Nodes, count_line, lock_remarks, n
 from quorumshift.report.wrapping import WIDTH, folded
 
 NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
-BLUE_AGAIN = "from here blue alone is a quorum again"
-LEGEND = {"*": "locked by ECS task protection", "!": "a voter that does not count now"}
+BLUE_AGAIN = "from here blue alone has a quorum again"
+LEGEND = {"*": "locked by task scale-in protection", "!": "unhealthy voter"}
 _FACTS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
-_WIDE = ((*_FACTS, "green may vanish", "blue may vanish"),)
+_WIDE = ((*_FACTS, "green can stop", "blue can stop"),)
 _MIDDLE = (
-    ("#", "step", "voters", "learn-", "leader", "quorum", "toler-", "green may", "blue may"),
-    ("", "", "", "ers", "", "", "ance", "vanish", "vanish"),
+    ("#", "step", "voters", "learn-", "leader", "quorum", "toler-", "green can", "blue can"),
+    ("", "", "", "ers", "", "", "ance", "stop", "stop"),
 )
 _NARROW = (
     ("#", "step", "voters", "learn-", "leader", "quorum", "toler-", "green", "blue"),
-    ("", "", "", "ers", "", "", "ance", "may", "may"),
-    ("", "", "", "", "", "", "", "vanish", "vanish"),
+    ("", "", "", "ers", "", "", "ance", "can", "can"),
+    ("", "", "", "", "", "", "", "stop", "stop"),
 )
 
 
@@ -91,22 +91,23 @@ def row_cells(at: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
     )
 
 
-TITLE = "If one node died at that moment: how many more might fail, and what the handover would do"
+TITLE = "If a node fails at a given step: how many more can fail, and what the handover does"
 WORDS = {
-    PredictedOutcome.GOES_ON: "on",
+    PredictedOutcome.GOES_ON: "go",
     PredictedOutcome.WAITS: "wait",
     PredictedOutcome.TURNS_BACK: "back",
     PredictedOutcome.STUCK: "stuck",
     PredictedOutcome.QUORUM_LOST: "LOST",
 }
 MEANINGS = {
-    "on": "goes on",
-    "wait": "waits for ECS to replace it; after the settle deadline it turns back if it still may",
-    "back": "turns back to blue",
-    "stuck": "stops until the operator acts",
+    "go": "continues",
+    "wait": "waits for ECS to replace the node, and rolls back after the settle deadline if "
+    "possible",
+    "back": "rolls back to blue",
+    "stuck": "stops and requires manual action",
     "LOST": "the quorum is lost",
-    "~": "it leads: an election comes first",
-    ".": "no member, and not to be one: nothing changes",
+    "~": "the node is the leader, so an election happens first",
+    ".": "no effect, because the node is not a current or planned member",
 }
 
 
@@ -137,7 +138,7 @@ def grid(
 
 
 def cell(death: TaskLoss) -> str:
-    """One cell: ``1 on``, ``0 wait~``, ``LOST``."""
+    """One cell: ``1 go``, ``0 wait~``, ``LOST``."""
     if death.role is RaftRole.NON_MEMBER and death.outlook is PredictedOutcome.GOES_ON:
         return "."
     election = "~" if death.election else ""
@@ -183,9 +184,10 @@ HEADS = {
 }
 _NO_LEARNERS = ", without learners: a new voter counts as failed until it has caught up"
 _COVERS = {
-    LockCover.QUORUM: "at every moment a quorum of the voters is locked",
-    LockCover.EITHER: "whichever colour's unlocked tasks end, a quorum is left",
-    LockCover.NONE: "the votes are not locked at every moment, as the policy allows",
+    LockCover.QUORUM: "a quorum of voters stays locked throughout",
+    LockCover.EITHER: "the quorum survives if either the unlocked blue or the unlocked green "
+    "tasks stop",
+    LockCover.NONE: "voters are unlocked at some steps, which the policy allows",
 }
 
 
@@ -215,7 +217,7 @@ def _head(prospect: PlanPreview, nodes: Nodes) -> list[str]:
     found = prospect.plan
     lines = []
     if prospect.stopped and prospect.goal is Colour.BLUE:
-        lines.append("The deployment does not run any more: the votes go back to blue.")
+        lines.append("The deployment has stopped, so the votes move back to blue.")
     if prospect.imagined:
         count = len(prospect.imagined)
         lines.append(
@@ -242,36 +244,35 @@ def _no_way_back(prospect: PlanPreview) -> str:
     rows = enumerate(prospect.plan.path)
     last = next((at for at, row in rows if row.voters and not blue & set(row.voters)), None)
     if last == 0:
-        return "The last old voter has left: this deployment cannot be undone any more."
-    when = "the last old voter has left" + (f" (step {last})" if last else "")
-    return f"This deployment cannot be undone once {when}."
+        return (
+            "The last old voter has been removed, so this deployment can no longer be rolled back."
+        )
+    when = "the last old voter is removed" + (f" (step {last})" if last else "")
+    return f"This deployment cannot be rolled back once {when}."
 
 
 def _why_imagined(prospect: PlanPreview) -> str:
     if prospect.deployment:
-        return "Green has no task yet"
-    return _busy(prospect) if prospect.busy else "No deployment is under way"
+        return "There are no green tasks yet"
+    return _busy(prospect) if prospect.busy else "No deployment is in progress"
 
 
 def _busy(prospect: PlanPreview) -> str:
     """Explain that without a deployment's id every task counts as blue."""
     return (
-        f"Deployment {prospect.busy} is under way and this plan is not for it (plan for it with "
-        f"--deployment={prospect.busy})"  # an id of ECS may begin with a hyphen
+        f"Deployment {prospect.busy} is in progress, but is not included here (to include it, "
+        f"pass --deployment={prospect.busy})"  # an id of ECS may begin with a hyphen
     )
 
 
 def _unsafe(prospect: PlanPreview) -> str:
     home = prospect.outlook is PredictedOutcome.TURNS_BACK
     if prospect.plan.decision is PlanDecision.BLOCKED:
-        then = "turn back to blue" if home else "stop here, until the operator acts"
-        return f"Nothing is safe to do. A handover that is under way would {then}."
+        then = "roll back to blue" if home else "stop here and require manual action"
+        return f"No step is safe. A running handover would {then}."
     seconds = prospect.policy.settle_deadline_seconds
-    then = f"; after {seconds:g} s it would turn back to blue" if home else ""
-    return (
-        "Nothing is safe to do until that has changed. A handover that is under way waits for it"
-        f"{then}."
-    )
+    then = f" for {seconds:g} s, then roll back to blue" if home else ""
+    return f"No step is safe until this is resolved. A running handover would wait{then}."
 
 
 def _nodes(prospect: PlanPreview) -> tuple[NodeRow, ...]:
@@ -285,13 +286,13 @@ def _facts(prospect: PlanPreview, nodes: Nodes) -> list[tuple[str, str]]:
     found, policy = prospect.plan, prospect.policy
     return [
         ("nodes", count_line(prospect.observation, prospect.imagined)),
-        ("of", f"deployment {prospect.deployment}" if prospect.deployment else ""),
+        ("for", f"deployment {prospect.deployment}" if prospect.deployment else ""),
         ("limited", _limited(prospect, nodes)),
         ("goal", _goal(prospect, nodes)),
         (
             "policy",
-            f"tolerance {policy.tolerance}, at least {counted(policy.minimum_voters, 'voter')}"
-            f"; Raft as {prospect.dialect.name} does it"
+            f"tolerance {policy.tolerance}, at least {counted(policy.minimum_voters, 'voter')}; "
+            f"{prospect.dialect.name} dialect"
             + ("" if prospect.dialect.learners_at_a_time else _NO_LEARNERS)
             + ("; pause before the quorum needs green" if policy.bake_before_majority else ""),
         ),
@@ -310,35 +311,35 @@ def _limited(prospect: PlanPreview, nodes: Nodes) -> str:
     if not some:
         return ""
     return (
-        f"{nodes.group(some, {})} can only admit and promote, neither remove a member nor hand "
-        "leadership over"
+        f"{nodes.group(some, {})} can add and promote members, but cannot remove them or transfer "
+        "leadership"
     )
 
 
 def _goal(prospect: PlanPreview, nodes: Nodes) -> str:
     rows = prospect.plan.path
-    text = f"{prospect.goal} votes"
+    text = f"move the votes to {prospect.goal}"
     if len(rows) < 2:
         return text
     seen = prospect.observation
     mine = {node.address for node in seen.nodes if node.colour is prospect.goal}
     if others := set(rows[-1].voters) - mine:
-        text += f", and so does {nodes.group(others, {})}, which nobody else can remove"
+        text += f" (keeping {nodes.group(others, {})}, which no other node can remove)"
     moves = sum(a.leader != b.leader for a, b in pairwise(rows))
     lowest = min(row.tolerance for row in rows)
-    moved = {0: "the leader stays", 1: "leadership moves once"}
+    moved = {0: "no leader change", 1: "leadership moves once"}
     leader = moved.get(moves, f"leadership moves {moves} times")
     for at, row in enumerate(rows):
         if row.step and row.step.kind is StepKind.END:
             leader = (
-                f"leadership cannot be moved, so step {at} ends the leader's task, and writes wait "
-                "for one election"
+                f"leadership cannot be transferred, so step {at} stops the leader's task and "
+                "writes pause for one election"
             )
-    return f"{text}, in {counted(len(rows) - 1, 'step')}; tolerance never below {lowest}; {leader}"
+    return f"{text} in {counted(len(rows) - 1, 'step')}; minimum fault tolerance {lowest}; {leader}"
 
 
 def _changes(prospect: PlanPreview, width: int) -> list[str]:
-    lines = ["What the deployment changes, and with which calls"] if prospect.changes else []
+    lines = ["What the deployment does, and the API calls it makes"] if prospect.changes else []
     for change in prospect.changes:
         lines.append(f"  {change.does}{change.only_if and f', if {change.only_if}'}")
         lines += labelled("", " ".join(change.calls), width)
@@ -354,13 +355,13 @@ def _wrapped(prospect: PlanPreview, width: int) -> list[str]:
         if any(death.outlook is PredictedOutcome.QUORUM_LOST for death in deaths)
     ]
     if lost:
-        text = f"One death loses the quorum at {_steps(lost)}."
+        text = f"A single node failure would lose the quorum at {_steps(lost)}."
     else:
-        text = "No single death loses the quorum, whatever the step."
+        text = "The quorum survives a single node failure at every step."
     texts = [text]
     if prospect.ending is not None:
         other = Colour.BLUE if prospect.goal is Colour.GREEN else Colour.GREEN
-        texts.append(f"May {other} end after that? {prospect.ending.sentence}")
+        texts.append(f"Can the {other} tasks stop afterwards? {prospect.ending.sentence}")
     return [line for text in texts for line in folded("", text, width)]
 
 

@@ -102,7 +102,7 @@ def alarms_ignored(document: Document) -> bool:
 def alarm_remark(document: Document, name: str) -> str:
     """Return the clause to print after a firing alarm that the request has overridden."""
     if alarms_ignored(document):
-        return ", which stops nothing"
+        return " (all alarms are ignored)"
     return " (ignored)" if name in texts(table(document, "verification"), "ignoredAlarms") else ""
 
 
@@ -186,8 +186,10 @@ def tolerance_line(found: Document) -> str:
     if is_declared(found):
         return f"{nodes_are(healthy)} ready"
     tolerance = found.get("tolerance")
-    spare = f"tolerance is {tolerance}" if isinstance(tolerance, int) else "tolerance is unknown"
-    return f"{healthy} of {voters} voters are healthy; {spare}"
+    spare = (
+        f"{healthy - tolerance} required" if isinstance(tolerance, int) else "quorum unconfirmed"
+    )
+    return f"{healthy} of {voters} voters healthy ({spare})"
 
 
 def sentence(said: Document) -> str:

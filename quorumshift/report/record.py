@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from quorumshift.domain.data import from_json, table
+from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
 from quorumshift.domain.messages.failure import (
@@ -17,6 +18,7 @@ from quorumshift.domain.messages.failure import (
     Failure,
     first_command,
 )
+from quorumshift.domain.messages.rollback import shows_digest_of, without_repeated_digest
 from quorumshift.domain.request.request import FOLLOWS
 from quorumshift.domain.text import one_line, pass_or_fail
 from quorumshift.report.reading import (
@@ -33,7 +35,7 @@ from quorumshift.report.wrapping import folded
 from quorumshift.states import SKIPPED, STATES
 
 HEADS = {
-    ExecutionResult.RUNNING: "Under way",
+    ExecutionResult.RUNNING: "In progress",
     ExecutionResult.DEPLOYED: "Deployed",
     ExecutionResult.ROLLED_BACK: "Rolled back",
     ExecutionResult.REFUSED: "Refused",
@@ -44,18 +46,18 @@ HEADS = {
 }
 """The heading for each result."""
 _REMARKS = {
-    ExecutionResult.REFUSED: "nothing was touched",
-    ExecutionResult.SKIPPED: "nothing was touched",
+    ExecutionResult.REFUSED: "nothing was changed",
+    ExecutionResult.SKIPPED: "nothing was changed",
     **dict.fromkeys(
         (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT),
-        "it did not see how its deployment ended: look at the deployment",
+        "the deployment's result is unknown, so check its status",
     ),
 }
 _WORDS = {"error": "ERROR"}
 _STATUS = {
-    "ABORTED": "was stopped by hand",
-    "TIMED_OUT": "took too long",
-    "FAILED": "failed without a reason",
+    "ABORTED": "was stopped manually",
+    "TIMED_OUT": "timed out",
+    "FAILED": "failed without an error message",
 }
 
 
@@ -95,20 +97,20 @@ def moment(at: float) -> str:
     return datetime.fromtimestamp(int(at), UTC).isoformat().replace("+00:00", "Z")
 
 
-def title(document: Document, about: str = "") -> str:
+def title(document: Document, heading: str = "") -> str:
     """How an execution ended, in a few words, with the name of its error
     (docs/reference/troubleshooting.md).
-    ``about``: what it deploys."""
+    ``heading``: replaces the default first words."""
     ended = ExecutionResult(document["ending"])
     remark = _REMARKS.get(ended)
     if ended in (ExecutionResult.REFUSED, ExecutionResult.SKIPPED) and document.get("ranPreDeploy"):
         remark = f"nothing was deployed, but {PRE_DEPLOY_REMAINS}"
     if ended is ExecutionResult.REFUSED and document.get("replaces"):
-        remark = f"deployment {document['replaces']} was stopped for it"
+        remark = f"deployment {document['replaces']} had already been preempted"
     if table(document, "nodeByNode").get("held"):
-        remark = "the votes stay locked"
+        remark = "the voters stay locked"
     remarks = "; ".join(filter(None, (document.get("error"), remark)))
-    return f"{head(document)}{about and f': {about}'}{remarks and f' ({remarks})'}"
+    return f"{heading or head(document)}{remarks and f' ({remarks})'}"
 
 
 def head(document: Document) -> str:
@@ -122,22 +124,44 @@ def head(document: Document) -> str:
 
 
 def titled(document: Document) -> str:
-    """Return the title with the new revision and, after a rollback, the one that serves again."""
-    revision = table(document, "revision")
-    old, new = (short(revision.get(key)) for key in ("from", "to"))
-    services = table(document, "nodeByNode").get("services") or ()
-    if len(services) > 1 and new.partition(":")[0] in services:  # it would seem to blame that node
-        return title(document, what(document["request"]))
-    about = new or what(document["request"])
-    if new and old not in ("", new) and head(document) == HEADS[ExecutionResult.ROLLED_BACK]:
-        about = f"{new}, back to {old}"
-    return title(document, about)
+    """Return the title with what was deployed and, after a rollback, what is running again."""
+    about = short(table(document, "revision").get("to")) or what(document["request"])
+    return title(document, document.get("summary") or f"{head(document)}: {about}")
+
+
+def _summary(document: Document, state: DeployState) -> str:
+    """Return a record's heading, or nothing if its new revision describes it well enough."""
+    heading, rolling = head(document), table(document, "nodeByNode")
+    names, ended = view_of(state.data).versions(state), document["ending"]
+    was_replaced = rolling.get("superseded") or REPLACED in (
+        document["error"],
+        table(table(state.data, "observation"), "meaning").get("error"),
+    )
+    if state.restores:
+        is_done = ended == ExecutionResult.DEPLOYED and not state.outcome.left_out
+        return f"{heading}: {'' if is_done else 'unfinished rollback to '}{names.old}"
+    went_on = ended == ExecutionResult.DEPLOYED or (state.stop and state.stop.unstoppable)
+    went_on = went_on or table(state.data, "stop").get("progress") == "succeeded"
+    only_stops = state.stop and state.stop.nothing_to_undo and ended != ExecutionResult.ROLLED_BACK
+    if state.stop and not (was_replaced or went_on or only_stops):
+        verbs = {ExecutionResult.ROLLED_BACK: heading, ExecutionResult.RUNNING: "Rolling back"}
+        return names.rollback_title(verbs.get(ended, f"{heading} while rolling back"), state)
+    # The first service's revision would seem to blame that node.
+    needs_image = state.outcome.held or len(state.deployment.services) > 1
+    return f"{heading}: {names.new}" if needs_image else ""
+
+
+def shown_cause(document: Document, cause: str) -> str:
+    """Return the cause to print below a record's title."""
+    is_rolled_back = head(document) == HEADS[ExecutionResult.ROLLED_BACK]
+    return without_repeated_digest(cause) if is_rolled_back else cause
 
 
 def as_text(document: Document) -> str:
     """Render a record for the terminal."""
-    lines = [title(document)]
-    rows = {"execution": document["execution"], "cause": document["cause"], **facts(document)}
+    lines = folded("", titled(document)) if document.get("summary") else [title(document)]
+    cause = shown_cause(document, document["cause"])
+    rows = {"execution": document["execution"], "cause": cause, **facts(document)}
     lines += [row for name, text in rows.items() for row in folded(f"  {name:<11}", text) if text]
     for check in document["checks"]:
         label = f"  {check['name']:<22} {pass_or_fail(check['passed']):<5}"
@@ -156,7 +180,7 @@ def failure_of(execution: Execution, place: Position) -> Failure:
     if not cause and execution.status in _STATUS:
         cause = f"the execution {_STATUS[execution.status]}"
     if place.state == SKIPPED:
-        cause = str(place.document.get("skipped") or "another deployment was under way")
+        cause = str(place.document.get("skipped") or "another deployment was in progress")
     command = first_command(execution.error, execution.name, DeployState.read(place.document))
     return Failure(execution.error, cause, command=command)
 
@@ -168,15 +192,15 @@ def next_command(execution: Execution, place: Position) -> Command:
     if result is ExecutionResult.RUNNING:
         if view.waits_for_approval():
             then = "held" if state.deployment.held_if_bad else "rolled back"
-            return Command("quorumshift approve", f"or reject: then it is {then}")
+            return Command("quorumshift approve", f"if rejected, the deployment is {then}")
         if "rollback" in place.document or state.restores:
-            return Command("quorumshift status", "it is being rolled back")
+            return Command("quorumshift status", "check the rollback's progress")
         stop = f"quorumshift stop {execution.name}"
-        return Command(stop, "rolls it back; Ctrl-C only stops watching")
+        return Command(stop, "roll back; Ctrl-C only stops watching")
     if result is ExecutionResult.DEPLOYED:
         if not view.messages.has_something_to_undo(state):
             return STATUS
-        return Command("quorumshift rollback", "goes back to the revision before")
+        return Command("quorumshift rollback", "roll back to the previous revision")
     return failure_of(execution, place).command
 
 
@@ -185,23 +209,25 @@ def facts(document: Document) -> dict[str, str]:
     request, revision = document["request"], table(document, "revision")
     rolling = table(document, "nodeByNode")
     override, stop = request.get("overrideFreeze"), stop_request(document)
+    image = str(revision.get("image") or "")
+    is_in_title = shows_digest_of(document.get("summary", ""), image)
     ignored = ", ".join(document.get("ignoredAlarms") or ())
     rows = {
-        "asked for": what(request),
-        "asked by": request.get("initiator"),
-        "about": request.get("description"),
+        "request": what(request),
+        "started by": request.get("initiator"),
+        "comment": request.get("description"),
         "stopped by": stop and stop.by,
-        "because": stop and stop.reason,
+        "reason": stop and stop.reason,
         "freeze": override and f"overridden: {override}",
         "alarms": ignored and f"ignored: {ignored}",
         "replaces": document.get("replaces"),
         "from": short(revision.get("from")),
         "to": short(revision.get("to")),
-        "image": revision.get("image"),
+        "image": "" if is_in_title and (document["cause"] or rolling.get("restores")) else image,
         "traffic": view_of(document).request().get("deploymentConfig"),
         "deployment": document["deployment"],
         "rollback": document["rollback"],
-        "stands at": document["state"] if document["ending"] == ExecutionResult.RUNNING else "",
+        "state": document["state"] if document["ending"] == ExecutionResult.RUNNING else "",
         "phase": document["ending"] == ExecutionResult.RUNNING and phase_text(rolling.get("phase")),
         "waits": ruled(rolling),
         "started": document["started"],
@@ -216,7 +242,7 @@ def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
     document, view = place.document, view_of(place.document)
     state = DeployState.read(document)
     end = now if execution.stopped is None else execution.stopped
-    return {
+    found = {
         "execution": execution.name,
         "executionArn": execution.id,
         "ending": ending(execution.status, place).value,
@@ -238,6 +264,8 @@ def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
         **({"ranPreDeploy": True} if state.may_have_run_pre_deploy else {}),
         **view.progress(execution, place),
     }
+    summary = _summary(found, state)
+    return found | {"summary": summary} if summary else found
 
 
 def what(request: Document) -> str:

@@ -135,7 +135,7 @@ class Timeline:
             text = ": ".join(part for part in (event.error, event.cause) if part)
             yield "error", f"{self.state} failed: {text}", {"error": event.error}
         if event.type is EventType.REDRIVEN:
-            text = f"redrive {event.count}: the execution goes on where it had ended"
+            text = f"redrive {event.count}: the execution resumed from where it stopped"
             yield "redrive", text, {"count": event.count}
         if event.type is EventType.ENDED:
             yield "end", event.error, {"error": event.error, "cause": event.cause}

@@ -8,8 +8,10 @@ from typing import Any
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import HOOK_MINUTES, Pause
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.outcome import Messages
+from quorumshift.domain.messages.rollback import VersionNames, revisions_of
 from quorumshift.report.nodes import Nodes
 from quorumshift.report.reading import Document, approval, sentence, short, stages, traffic
 from quorumshift.states import STATES
@@ -23,12 +25,11 @@ class View:
     """The word for what passes or fails."""
     stages = "stages"
     """The word for the parts of a deployment."""
-    new = "of green"
+    new = "green"
     """The words after a number of new tasks."""
     without_task = "none"
     """The words after a number of votes that have no task."""
-    who_waits = "Green"
-    stop_does = "have traffic and votes go back"
+    stop_does = "roll it back"
 
     def __init__(self, document: Document) -> None:
         self.document = document
@@ -60,7 +61,7 @@ class View:
 
     def new_task(self, arn: str) -> str:
         """A task of the new version, as the subject of a sentence."""
-        return f"{short(arn)} of green"
+        return f"green task {short(arn)}"
 
     def named(self, text: str) -> str:
         """A sentence with the nodes' names in place of their addresses, if they have any."""
@@ -81,6 +82,10 @@ class View:
     def undone_by(self, rollback: object) -> object:
         """The id of the rollback, if that is a deployment which the operator can look up."""
         return rollback
+
+    def versions(self, state: DeployState) -> VersionNames:
+        """Name the old and new versions for a title."""
+        return revisions_of(state)
 
     def handovers_of(self) -> str:
         """The deployment whose handovers have histories of their own, or empty."""

@@ -24,20 +24,21 @@ class Command:
     does: str
 
 
-STATUS = Command("quorumshift status", "what serves, what is being deployed, the cluster's health")
-VERIFY = Command("quorumshift verify", "is the cluster ready for another deployment?")
-PLAN = Command("quorumshift plan", "where the votes are, and what must happen to move them")
-DOCTOR = Command("quorumshift doctor", "what is wrong in the account, and how to fix it")
+STATUS = Command("quorumshift status", "show the running version and cluster health")
+VERIFY = Command("quorumshift verify", "check that the cluster is ready to deploy to")
+PLAN = Command("quorumshift plan", "show the voters and the remaining steps")
+DOCTOR = Command("quorumshift doctor", "check the account for problems")
 HOW_TO_END_A_HOLD = (
-    "deploy a good version in your usual way, or run `quorumshift stop` to roll it back, or "
-    "`quorumshift resume` to go on"
+    "deploy a good version, run `quorumshift stop` to roll back, or run `quorumshift resume` to "
+    "continue"
 )
 PRE_DEPLOY_REMAINS = "changes made by pre-deploy steps are not undone"
-LOOK_OUTSIDE = "look at what a task needs when it starts: its secrets, files, volumes and network"
+LOOK_OUTSIDE = "check the secrets, files, volumes and network access that the tasks need at startup"
 """The advice if tasks fail, and no rollback can help."""
 RISK_OF_HOLDS = (
-    "A bad version that somebody else deploys is held, often with one voter down, so one more "
-    "failure would lose the quorum. Set deployment.roll_back_others = true to roll it back."
+    "If a deployment started outside quorumshift fails, it is halted without a rollback. That "
+    "often leaves one voter down, so one more failure would lose the quorum. Set "
+    "deployment.roll_back_others = true to roll back automatically."
 )
 _COMMANDS = {
     "ClientError": DOCTOR,
@@ -85,7 +86,7 @@ def first_command(code: str, execution: str, state: DeployState) -> Command:
             if check.name == CONTINUE and (other := check.evidence.get("execution")):
                 return command("watch", str(other), "follow the deployment that preempted this one")
     if code not in _COMMANDS and state.observation.failures:
-        return command("report", execution, "the logs of the tasks that stopped")
+        return command("report", execution, "show the stopped tasks' logs")
     return _COMMANDS.get(code, STATUS)
 
 
@@ -96,23 +97,28 @@ def ways_out(
     ``one_way``: the old version must not come back. ``gone``: its image cannot be pulled."""
     if one_way and frozen:
         return (
-            "wait, because it goes on when the freeze ends; or run `quorumshift resume "
-            "--override-freeze WHY` to go on now"
+            "wait for the freeze to end (the deployment continues automatically), or run "
+            "`quorumshift resume --override-freeze WHY` to continue now"
         )
-    forward = "deploy a fixed version in your usual way, or run `quorumshift resume` to go on"
+    forward = "deploy a fixed version, or run `quorumshift resume` to continue"
     if one_way:
-        return f"go forward: {forward}"
+        return f"this upgrade cannot be rolled back, so {forward}"
     if gone:
-        return f"{forward}. To go back, push that image again, and then run `quorumshift stop`"
+        return (
+            f"{forward}. To roll back, push the previous image again and then run `quorumshift "
+            "stop`"
+        )
     if twins:
         return (
-            "run `quorumshift stop`, which sets 0/100 percent and rolls back. Then set "
-            "minimumHealthyPercent 0 and maximumPercent 100 in your own code, and deploy again"
+            "run `quorumshift stop` to roll back with safe deployment percentages. Then set "
+            "minimumHealthyPercent to 0 and maximumPercent to 100 in your service definition, "
+            "and deploy again"
         )
     if frozen:
         return (
-            "wait, because it goes on when the freeze ends; or run `quorumshift stop` to roll it "
-            "back, or `quorumshift resume --override-freeze WHY` to go on now"
+            "wait for the freeze to end (the deployment continues automatically), or run "
+            "`quorumshift stop` to roll back, or `quorumshift resume --override-freeze WHY` to "
+            "continue now"
         )
     return HOW_TO_END_A_HOLD
 

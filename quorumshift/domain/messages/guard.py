@@ -18,8 +18,8 @@ WAITS, ROLLED_BACK, NODE_DOWN = "a-deployment-waits", "a-version-was-rolled-back
 QUORUM_LOST, HOTFIX = "the-quorum-is-lost", "a-hotfix-must-go-out-now"
 BROKEN = "the-guard-is-broken"
 """The sections of docs/runbook.md."""
-NO_WRITES = "The cluster does NOT serve: it has no quorum."
-_NOT_KNOWN = "Whether the cluster serves is not known here."
+NO_WRITES = "The cluster is DOWN: it has lost its quorum."
+_NOT_KNOWN = "Cluster health is unknown."
 NO_SNAPSHOT = "the-daily-snapshot-has-failed"
 RUNBOOK_SECTIONS = {
     Event.OUTAGE: QUORUM_LOST,
@@ -69,9 +69,9 @@ class GuardSender:
         if evidence.get("membership") == Membership.DECLARED:
             return replace(self, serves=health or f"{nodes_are(healthy)} ready.")
         if evidence.get("leader") and isinstance(spare, int) and spare >= 0:
-            counted = f"{healthy} of {voters} voters are healthy: tolerance is {spare}."
-            return replace(self, serves=f"The cluster serves. {health or counted}")
-        return replace(self, serves="The cluster may NOT serve: no quorum confirms a leader.")
+            counted = f"{healthy} of {voters} voters healthy ({healthy - spare} required)."
+            return replace(self, serves=f"The cluster is available. {health or counted}")
+        return replace(self, serves="The cluster may be DOWN: no leader is confirmed by a quorum.")
 
     def addresses(self, text: str) -> str:
         """Say where the nodes are that a text names. Their peers' logs know only that."""
@@ -98,7 +98,7 @@ class GuardSender:
         happened, _, advice = first.partition(" Next: ")
         typed = f"`{self.pasteable(command)}`"
         if "`quorumshift " not in advice:
-            advice = f"{advice} {typed} shows more." if advice else f"{typed}."
+            advice = f"{advice} Run {typed} for details." if advice else f"{typed}."
         sentences = re.split(r"(?<=\.) ", named(self.serves or _NOT_KNOWN, self.names))
         serves = " ".join(one for one in sentences if one not in happened)
         if self.only_observes:

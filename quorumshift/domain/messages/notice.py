@@ -24,6 +24,11 @@ from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, command
 from quorumshift.domain.messages.guard import GuardSender, Sender, without_quorum
 from quorumshift.domain.messages.headlines import Event, Headline
+from quorumshift.domain.messages.rollback import (
+    VersionNames,
+    shows_digest_of,
+    without_repeated_digest,
+)
 from quorumshift.domain.text import one_line, page, pass_or_fail
 
 _LONGEST_SUBJECT = 99
@@ -31,13 +36,15 @@ _LONGEST_SUBJECT = 99
 characters long" (API reference, Publish)."""
 _LONGEST_CUT = 30
 """A longer last word of a subject is truncated instead of dropped."""
-CHECK_BY_HAND = "Check the traffic and the Raft members by hand."
+CHECK_BY_HAND = "Check the traffic routing and the Raft member list manually."
 DO_NOT = (
-    "Do not stop or restart a task, do not deploy, do not scale in, and do not remove members by "
-    "hand. The data may only exist in the tasks that are left."
+    "Do not stop or restart tasks, deploy, scale in, or remove members manually. The remaining "
+    "tasks may have the only copy of the data."
 )
 WATCH = Command("quorumshift watch", "follow the deployment")
-_RECOVER = Command("quorumshift recover", "shows the recovery plan, and asks twice before it acts")
+_RECOVER = Command(
+    "quorumshift recover", "show the recovery plan (asks twice before making changes)"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,22 +68,29 @@ def compose(
     *,
     link: str = "",
     without: Collection[str] = (),
+    lead: str = "",
 ) -> Notification:
     """Lay out a notification.
 
     ``error``: the error name, for the subject. ``text``: what happened, in sentences. ``link``: a
     page of the console; by default the execution's. ``without``: the facts to leave out.
+    ``lead``: the opening sentence, from :func:`rollback_lead`.
     """
+    if shows_digest_of(lead, state.revision.image):
+        without = (*without, "image")
+    if lead and headline.event is Event.ROLLED_BACK:
+        text = without_repeated_digest(text)
     link = link or execution_page(state.execution.id)
     subject = f"{service}: {headline.title}" + (f" ({error})" if error else "")
     facts, commands, links = _facts(state, without), [*commands], [f"Console: {link}"] * bool(link)
-    parts = [[subject], facts, [text]]
+    parts = [[subject], [lead] * bool(lead), facts, [text]]
     if isinstance(service, GuardSender):
         section = "" if headline.resolved else guard.RUNBOOK_SECTIONS.get(headline.event, "")
         if service.only_observes:
             subject, section = f"{subject} [not guarded]", ""  # the runbook's commands would refuse
         whose = [f"{'guard:':<13}{service.name}", f"{'ECS cluster:':<13}{service.cluster}"]
         whose += [f"{'addresses:':<13}{found}"] if (found := service.addresses(text)) else []
+        text = f"{lead} Cause: {text}" if lead else text
         parts = [*service.opening(text, commands[0].line), whose + facts]
         commands = [replace(one, line=service.pasteable(one.line)) for one in commands]
         links += [f"Runbook: quorumshift manual runbook#{section}"] * bool(section)
@@ -86,6 +100,14 @@ def compose(
     return Notification(
         subject_line(subject), page(message) + "\n", headline.event, headline.resolved
     )
+
+
+def rollback_lead(headline: Headline, state: DeployState, names: VersionNames, error: str) -> str:
+    """Return the opening sentence of a rollback's notification, or nothing for any other."""
+    verb = {Event.ROLLING_BACK: "Rolling back", Event.ROLLED_BACK: "Rolled back"}.get(
+        headline.event
+    )
+    return f"{names.rollback_title(verb, state)} ({error})." if verb and error else ""
 
 
 def subject_line(text: str) -> str:
@@ -111,8 +133,9 @@ def approval_wanted(
     """Ask the operator to approve the traffic shift. ``found``: the result of the hook's checks.
     ``link``: the service's dashboard."""
     text = (
-        f"Deployment {deployment} waits for you. The new version answers at {test_url}, and no "
-        f"user has it yet. {found} If nobody answers within an hour, the deployment is rolled back."
+        f"Deployment {deployment} is waiting for your approval. You can test the new version at "
+        f"{test_url}. It has no production traffic yet. {found} The deployment rolls back unless "
+        "it is approved within an hour."
     )
     return _asks(service, deployment, TRAFFIC, "waits for your approval", text, link)
 
@@ -122,9 +145,10 @@ def handover_approval_wanted(
 ) -> Notification:
     """Ask the operator to approve the handover. ``final``: it cannot be undone."""
     text = (
-        f"Deployment {deployment} waits for you. All users have the new version, and the old tasks "
-        f"still have the votes. If nobody answers within {HANDOVER_MINUTES} minutes, it is "
-        "rolled back." + (" Once the votes have moved, it cannot be undone." if final else "")
+        f"Deployment {deployment} is waiting for your approval. The new version has all the "
+        "traffic, but the old tasks are still the voters. The deployment rolls back unless it is "
+        f"approved within {HANDOVER_MINUTES} minutes."
+        + (" It cannot be rolled back after the handover." if final else "")
     )
     return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text, link)
 
@@ -145,7 +169,7 @@ def answers_to(deployment: str, pause: Pause, approved: str, rejected: str) -> t
 def _asks(
     service: Sender, deployment: str, pause: Pause, title: str, text: str, link: str
 ) -> Notification:
-    commands = answers_to(deployment, pause, pause.then, "roll it back")
+    commands = answers_to(deployment, pause, pause.then, "roll back the deployment")
     return compose(
         service, Headline(Event.APPROVAL, title), _about(deployment), text, commands, link=link
     )
@@ -154,10 +178,10 @@ def _asks(
 def resumed(service: Sender, deployment: str, handover: str) -> Notification:
     """Report that a stopped handover was resumed. ``handover``: the ARN of its execution."""
     text = (
-        "Somebody stopped the handover's execution. It was resumed once, because a half-finished "
-        "handover is less safe than a finished or reversed one. To end the handover, stop "
-        f"deployment {deployment}: the votes then return to the old tasks. If you stop this "
-        "execution again, it stays stopped and the deployment is rolled back."
+        "The handover's execution was stopped manually. quorumshift has resumed it, because a "
+        "half-finished handover is less safe than a finished or reversed one. To cancel the "
+        f"handover, stop deployment {deployment}, which moves the votes back to the old tasks. If "
+        "you stop this execution again, it stays stopped and the deployment is rolled back."
     )
     commands = (WATCH, Command("quorumshift stop", "stop the deployment and roll it back"))
     return compose(
@@ -173,9 +197,8 @@ def unreconciled(service: Sender, reason: str) -> Notification:
     """Report a problem of the cluster between deployments that quorumshift cannot repair."""
     why = reason.rstrip(". ")
     text = (
-        f"The Raft cluster of {service} is not healthy, and quorumshift cannot repair it: {why}. "
-        "Until it is healthy again, it may tolerate fewer failures than it should, and a "
-        "deployment may be refused."
+        f"The {service} cluster is unhealthy and cannot be repaired automatically: {why}. Until "
+        "it recovers, its fault tolerance may be reduced and deployments may be rejected."
     )
     headline = Headline(Event.UNHEALTHY, "the Raft cluster is not healthy")
     return compose(service, headline, _about(), text, (PLAN, STATUS))
@@ -185,7 +208,7 @@ def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) 
     """Report that the cluster tolerates more or fewer failures than by the last message.
     ``advice``: what to do, as a clause."""
     title = f"the Raft cluster is {'healthy again' if well else 'not healthy'}"
-    usual = " Read the log of that node, and bring it back or replace it."
+    usual = " Check the node's logs, then restore or replace the node."
     then = f" Next: {advice}." if advice else "" if well else usual
     headline = Headline(Event.UNHEALTHY, title, resolved=well)
     return compose(service, headline, _about(), text + then, (STATUS, PLAN))
@@ -194,11 +217,15 @@ def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) 
 def failed_late(service: Sender, deployment: str, text: str, *, final: bool) -> Notification:
     """Report that a voter has failed just after its deployment. ``text``: what has happened.
     ``final``: that deployment was irreversible."""
-    back = Command("quorumshift rollback", "go back to the version before; that node goes first")
-    then = "It was irreversible, so deploy a fixed version" if final else f"Run `{back.line}` now"
+    back = Command("quorumshift rollback", "roll back, starting with the failed node")
+    then = (
+        "The deployment was irreversible, so deploy a fixed version"
+        if final
+        else f"Run `{back.line}` now"
+    )
     text = (
-        f"A voter has failed just after deployment {deployment}: {text} If the version is the "
-        f"cause, its other nodes will follow. {then}, unless you know of another cause."
+        f"A voter failed shortly after deployment {deployment}: {text} If the new version is the "
+        f"cause, the other nodes are likely to fail too. {then}, unless you know of another cause."
     )
     commands = (STATUS,) if final else (back, STATUS)
     headline = Headline(Event.FAILED_LATE, "a voter of the new version has failed")
@@ -208,8 +235,8 @@ def failed_late(service: Sender, deployment: str, text: str, *, final: bool) -> 
 def failed_again(service: Sender, deployment: str, text: str, advice: str) -> Notification:
     """Report the same after a restart or a rollback, where going back would not help."""
     text = (
-        f"A voter has failed just after deployment {deployment} started it: {text} The cause may "
-        f"be outside the version, and strike each task that starts. Next: {advice}."
+        f"A voter failed shortly after deployment {deployment} started it: {text} The cause may "
+        f"be unrelated to the version, and could affect every new task. Next: {advice}."
     )
     headline = Headline(Event.FAILED_LATE, "a restarted voter has failed")
     return compose(service, headline, _about(deployment), text, (STATUS,))
@@ -218,15 +245,16 @@ def failed_again(service: Sender, deployment: str, text: str, advice: str) -> No
 def replacement_given_up(seen: ClusterObservation) -> str:
     """Say that the node which `quorumshift replace` has named stays."""
     return (
-        f"The task {seen.replacement.task if seen.replacement else ''} was to be replaced, and "
-        f"still votes after {LONGEST_REPLACEMENT / 60:.0f} minutes. It stays, and the service "
-        "wants as many tasks as before. `quorumshift plan` says what is in the way."
+        f"Timed out replacing task {seen.replacement.task if seen.replacement else ''}, which is "
+        f"still a voter after {LONGEST_REPLACEMENT / 60:.0f} minutes. The task keeps running, and "
+        "the desired count is back to its previous value. Run `quorumshift plan` to see what "
+        "blocked the replacement."
     )
 
 
 def no_cluster(service: Sender, happened: str, reason: str) -> Notification:
     """Report that the Raft cluster cannot be bootstrapped, or has lost all its members."""
-    text = f"{service} has no working Raft cluster, so nobody can read or write. {reason}"
+    text = f"{service} has no working Raft cluster, so reads and writes fail. {reason}"
     return _without_quorum(service, happened, text)
 
 
@@ -258,8 +286,8 @@ def nodes_due(service: Sender, text: str) -> Notification:
 def cleaned_up(service: Sender, execution: str, now: str) -> Notification:
     """Report that the watchdog cleaned up after a failed execution. ``now``: the new state."""
     text = (
-        "The execution failed, as reported earlier, and could not clean up. The watchdog has done "
-        f"it: {now}. {CHECK_BY_HAND}"
+        "The watchdog has cleaned up after the failed execution that was reported earlier: "
+        f"{now}. {CHECK_BY_HAND}"
     )
     return compose(
         service,
@@ -273,9 +301,9 @@ def cleaned_up(service: Sender, execution: str, now: str) -> Notification:
 def still_waiting(service: Sender, deployment: str, reason: str) -> Notification:
     """Report that a reverse handover is blocked."""
     text = (
-        f"The votes of {service} should go back to the old tasks, but nothing has moved for a "
-        f"while: {reason.rstrip('. ')}. Until they can, no vote that the quorum needs is removed, "
-        "and the locks are renewed. The attempt ends forty minutes after it began."
+        f"The {service} rollback is stuck moving the votes back to the old tasks: "
+        f"{reason.rstrip('. ')}. Meanwhile, the locks are renewed and no voter that the quorum "
+        "needs is removed. The attempt times out 40 minutes after it started."
     )
     headline = Headline(Event.WAITS, "handing the votes back is blocked")
     return compose(service, headline, _about(deployment), text, (PLAN, STATUS))
@@ -283,17 +311,17 @@ def still_waiting(service: Sender, deployment: str, reason: str) -> Notification
 
 def quorum_lost(service: Sender, lost: LostQuorum) -> Notification:
     """Report that the quorum was lost between deployments, and has not come back."""
-    answer = "answers" if len(lost.answering) == 1 else "answer"
     text = (
-        f"The Raft cluster of {service} has lost its quorum: {len(lost.answering)} of "
-        f"{lost.voters} voters {answer}, and {lost.quorum} must agree. Until that is repaired, "
-        "nobody can write, and no member can be added or removed.\n\n"
-        "What is left:\n" + "\n".join(f"  {line}" for line in voter_lines(lost)) + f"\n\n{DO_NOT}"
+        f"The {service} cluster has lost its quorum: {len(lost.answering)} of {lost.voters} "
+        f"voters responded ({lost.quorum} required). Until the quorum is restored, writes and "
+        "membership changes fail.\n\nVoters:\n"
+        + "\n".join(f"  {line}" for line in voter_lines(lost))
+        + f"\n\n{DO_NOT}"
     )
     if lost.may_come_back:
         text += (
-            " The quorum comes back by itself if enough of the unreachable voters answer again: "
-            "find out why they do not."
+            " Find out why the unreachable voters are not responding. If enough of them recover, "
+            "the quorum is restored automatically."
         )
     return _without_quorum(service, "the Raft cluster has lost its quorum", text)
 
@@ -306,13 +334,13 @@ def _without_quorum(service: Sender, title: str, text: str) -> Notification:
 def voter_lines(lost: LostQuorum) -> Iterator[str]:
     """Describe each voter in a line: whether it is reachable, and where its log ends."""
     for node in lost.answering:
-        longest = ", the longest known" if _as_long(node, lost.answering[0]) else ""
-        yield f"{node.address} answers; its log ends at {log_end(node)}{longest}"
+        longest = " (the longest known log)" if _as_long(node, lost.answering[0]) else ""
+        yield f"{node.address} responded, and its log ends at {log_end(node)}{longest}"
     for node in lost.unreachable:
-        state = "runs" if node.ready or node.stopping else "is not ready"
-        yield f"{node.address} does not answer, but its task {state}"
+        state = "is running" if node.ready or node.stopping else "is not ready"
+        yield f"{node.address} did not respond, and its task {state}"
     for node in lost.gone:
-        yield f"{node.address} is gone: its task has ended, and its disk with it"
+        yield f"{node.address} is gone: its task stopped and its disk was deleted"
 
 
 def _as_long(node: Node, longest: Node) -> bool:
@@ -344,9 +372,9 @@ def _facts(state: DeployState, without: Collection[str]) -> list[str]:
     request = state.known_request
     ignored = ", ".join(state.ignored_alarms)
     rows = {
-        "asked for": request and request.what(),
+        "request": request and request.what(),
         "description": request and request.description,
-        "asked by": request and request.initiator,
+        "started by": request and request.initiator,
         "replaces": state.preempted and f"{state.preempted}, which was preempted",
         "from": _name(state.revision.old),
         "to": _name(state.revision.new),

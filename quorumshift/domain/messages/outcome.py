@@ -34,16 +34,18 @@ from quorumshift.domain.messages.notice import (
     compose,
     for_execution,
     revision_names,
+    rollback_lead,
 )
+from quorumshift.domain.messages.rollback import revisions_of
 from quorumshift.domain.request.request import CURRENT, REPLACE, SKIP
 
 _NO_RESPONSE = ("Transient", "Lambda.", "Runtime.", "Sandbox.", "States.")
-_READ_LOG = "Read the function's log in CloudWatch Logs."
+_READ_LOG = "Check the Lambda function's logs in CloudWatch Logs."
 _ADVICE = {
     "BuildFailed": "Fix the build, and deploy again.",
     "PreDeployFailed": "Check the step's log in CloudWatch Logs, and make sure that it has "
     "finished. Then fix the cause and deploy again, which runs every pre-deploy step again.",
-    "ClientError": "Run `quorumshift doctor` to find what is denied or missing.",
+    "ClientError": "Run `quorumshift doctor` to check for missing permissions or resources.",
     "Transient": AWS_UNAVAILABLE,
     "Lambda.": AWS_UNAVAILABLE,
     "Runtime.": _READ_LOG,
@@ -52,12 +54,12 @@ _ADVICE = {
 }
 """Prefix of an error name → advice, for errors whose message has none."""
 _REPAIRS = {
-    "CannotRollBack": "Remove the protection of the old tasks (aws ecs update-task-protection); "
-    "`quorumshift status` lists those that are left.",
-    "RollbackFailed": "Do not stop a task that votes. Run `quorumshift plan` to see where the "
-    "votes are, and what blocks them.",
-    "TrafficAstray": "Run `quorumshift doctor`, which checks the production listener and the "
-    "health of its targets.",
+    "CannotRollBack": "Remove scale-in protection from the old tasks (aws ecs "
+    "update-task-protection). Run `quorumshift status` to list them.",
+    "RollbackFailed": "Do not stop any voting task. Run `quorumshift plan` to see which tasks "
+    "are voters and what is blocking the rollback.",
+    "TrafficAstray": "Run `quorumshift doctor` to check the production listener and the health "
+    "of its targets.",
 }
 """Error name → advice, for errors after which the operator must repair the service."""
 _STARTED_LATER = (
@@ -68,7 +70,7 @@ _WITHOUT_SNAPSHOT = (
     "To roll back without a snapshot, repeat the rollback with --no-snapshot (skipSnapshot in a "
     "request)."
 )
-TIMELINE = "the timeline of this execution"
+TIMELINE = "show this execution's timeline"
 REPLACED_HEADLINE = Headline(Event.SUPERSEDED, "replaced")
 ROLLED_BACK_HEADLINE = Headline(Event.ROLLED_BACK, "rolled back")
 
@@ -124,12 +126,13 @@ class Messages:
     def started(self, state: DeployState) -> Notification:
         """Report that a deployment was created. Nothing has changed for the users yet."""
         old, new = revision_names(state)
-        limit = "the last old voter has left" if state.irreversible else "the old tasks stop"
+        limit = "the last old voter is removed" if state.irreversible else "the old tasks stop"
         text = (
-            f"Deployment {state.deployment.id} has started: {new} will replace {old}. The traffic "
-            f"moves first, then the votes. If anything fails before {limit}, it is rolled back."
+            f"Deployment {state.deployment.id} has started: {new} will replace {old}. Traffic "
+            f"shifts first, followed by the Raft votes. If anything fails before {limit}, the "
+            "deployment rolls back."
         )
-        text += " After that it cannot be undone." if state.irreversible else ""
+        text += " After that, it cannot be rolled back." if state.irreversible else ""
         return self._compose(
             Headline(Event.STARTED, "started"), state, text, self._while_it_runs(state)
         )
@@ -143,7 +146,7 @@ class Messages:
         if state.stop is not None:
             why = state.error.message if state.error else state.observation.meaning.cause
             why = why.rstrip(". ") or "the cause is unknown"
-            text += f" It should have been stopped ({why}), but had already succeeded."
+            text += f" A stop was requested ({why}), but the deployment had already succeeded."
         undo = Command("quorumshift rollback", f"roll back to {old}")
         if state.irreversible:
             text += f" It cannot be rolled back: {old} may be unable to read the data."
@@ -163,7 +166,7 @@ class Messages:
         failure = self._why_stopped(state, policy)
         headline, now = self._what_follows(state, replaced=failure.code == REPLACED)
         text = replace(failure, state=now, advice="").text()
-        commands = (for_execution(state, "watch", "follow it"), STATUS)
+        commands = (for_execution(state, "watch", "follow the deployment"), STATUS)
         return self._compose(headline, state, text, commands, failure.code)
 
     def rolled_back(self, state: DeployState, policy: Policy, another: str = "") -> Outcome:
@@ -185,7 +188,7 @@ class Messages:
             advice = f"{advice} {_WITHOUT_SNAPSHOT}".lstrip()
         if touched:
             advice = _REPAIRS.get(failure.code) or f"{self.how_to_check} {advice}".rstrip()
-            stop = for_execution(state, "stop", "stop its deployment if it runs")
+            stop = for_execution(state, "stop", "stop the deployment if it is still running")
             commands = (STATUS, stop, PLAN)
         else:
             now += _preemption(state)
@@ -202,8 +205,8 @@ class Messages:
 
     def _while_it_runs(self, state: DeployState) -> tuple[Command, ...]:
         return (
-            for_execution(state, "watch", "follow it"),
-            for_execution(state, "stop", "stop it and roll it back"),
+            for_execution(state, "watch", "follow the deployment"),
+            for_execution(state, "stop", "stop and roll back the deployment"),
         )
 
     def _what_follows(self, state: DeployState, *, replaced: bool) -> tuple[Headline, str]:
@@ -211,7 +214,8 @@ class Messages:
         deployment = state.deployment.id
         if replaced:
             return REPLACED_HEADLINE, (
-                "Nothing is rolled back: that deployment continues, and the votes follow its tasks"
+                "There is no rollback. The newer deployment continues, and the votes move to its "
+                "tasks"
             )
         if state.stop and state.stop.unstoppable:
             return Headline(Event.OTHER, "cannot be stopped"), (
@@ -221,8 +225,8 @@ class Messages:
         stopped = state.stop and state.stop.was_running
         how = "is being stopped and" if stopped else "has ended, and is being"
         return Headline(Event.ROLLING_BACK, "rolling back"), (
-            f"Deployment {deployment} {how} rolled back: "
-            f"{revision_names(state)[0]} gets back the traffic, and any votes that have moved"
+            f"Deployment {deployment} {how} rolled back. Traffic and any transferred votes return "
+            f"to {revision_names(state)[0]}"
         )
 
     def _what_is_left(
@@ -233,16 +237,16 @@ class Messages:
         if not another:
             return headline, self._result(state, revision_names(state)[0])
         now = self._superseded(state, another)
-        return headline, now if replaced else f"It was rolled back. {now}"
+        return headline, now if replaced else f"The deployment was rolled back. {now}"
 
     def _result(self, state: DeployState, expected: str) -> str:
         """Which revision serves and votes in the end."""
-        return f"{_serving(state, expected)} Its tasks hold all votes."
+        return f"{_serving(state, expected)} All voters run that revision."
 
     def _superseded(self, state: DeployState, another: str) -> str:
         return (
-            f"Traffic, votes, locks and scaling now belong to deployment {another}, so they were "
-            "not checked."
+            f"Deployment {another} has taken over, so traffic, voters, locks and scaling were not "
+            "checked."
         )
 
     def _with_earlier_cause(self, failure: Failure, state: DeployState) -> str:
@@ -284,7 +288,8 @@ class Messages:
         commands: Iterable[Command],
         error: str = "",
     ) -> Notification:
-        return compose(self.service, headline, state, text, commands, error)
+        lead = rollback_lead(headline, state, revisions_of(state), error)
+        return compose(self.service, headline, state, text, commands, error, lead=lead)
 
 
 def stored_notification(outcome: Mapping[str, Any]) -> Notification:
@@ -319,7 +324,7 @@ def _may_be_rollback(state: DeployState) -> bool:
 def _preemption(state: DeployState) -> str:
     """The exception to "Nothing was touched": the deployment that this execution stopped."""
     if state.preempted:
-        return f", except that deployment {state.preempted} was preempted and is rolled back"
+        return f", except that deployment {state.preempted} was preempted and is rolling back"
     request = state.known_request
     if state.room is None and request and request.when_busy == REPLACE:
         return ", except that a running deployment may have been preempted"
@@ -328,5 +333,5 @@ def _preemption(state: DeployState) -> str:
 
 def _serving(state: DeployState, expected: str) -> str:
     """Which revision serves. Without a measurement, nothing is claimed."""
-    unknown = f"The traffic should go to {expected}, which was not measured"
+    unknown = f"Traffic should be going to {expected}, but this was not verified"
     return f"{(state.outcome.serving or unknown).rstrip('. ')}."

@@ -21,7 +21,7 @@ and "Blocks")."""
 _FENCE = "```"
 _COLUMNS = re.compile(r"^ |  ", re.MULTILINE)
 _LINK = re.compile(r"https://[^\s|]*[^\s|.,;:)]")
-_CUT = "The message is too long for Slack. The execution's history has the rest."
+_CUT = "The message is too long for Slack. See the execution history for the rest."
 
 
 def as_slack(subject: str, message: str) -> dict[str, Any]:
@@ -32,7 +32,7 @@ def as_slack(subject: str, message: str) -> dict[str, Any]:
     subject, message = _read_alarm(message) or (subject, message)
     subject, message = one_line(subject), page(message)
     paragraphs = message.strip().split("\n\n")
-    head = (subject or paragraphs[0].partition("\n")[0]).strip() or "An empty message"
+    head = (subject or paragraphs[0].partition("\n")[0]).strip() or "(empty message)"
     if paragraphs[0].strip() == head:
         paragraphs = paragraphs[1:]
     title = next(_pieces(head, LONGEST_TEXT - 2))

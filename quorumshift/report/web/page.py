@@ -15,7 +15,15 @@ from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.text import as_json
 from quorumshift.report.reading import failures, short
-from quorumshift.report.record import facts, failure_of, record, titled, word, worth_a_line
+from quorumshift.report.record import (
+    facts,
+    failure_of,
+    record,
+    shown_cause,
+    titled,
+    word,
+    worth_a_line,
+)
 from quorumshift.report.timeline import Timeline, TimelineEntry
 from quorumshift.report.views import view_of
 from quorumshift.report.web.snapshots import SnapshotSeries
@@ -52,12 +60,14 @@ def without_advice_to_report(document: dict[str, Any]) -> dict[str, Any]:
     """Remove the advice to run ``report`` from the page that it writes. The live page and the
     action's keep that advice, because they have no logs."""
     command = "quorumshift report"
-    advice = f" with `{command}`"
+
+    def cleaned(text: str) -> str:
+        text = text.replace(f" with `{command}`", "")  # the wording up to 0.5.0
+        return text.replace(f"Run `{command}` to see", "Check")
+
     changed = {
-        "cause": document["cause"].replace(advice, ""),
-        "news": [
-            {**entry, "text": entry["text"].replace(advice, "")} for entry in document["news"]
-        ],
+        "cause": cleaned(document["cause"]),
+        "news": [{**entry, "text": cleaned(entry["text"])} for entry in document["news"]],
     }
     if document["next"].startswith(command):
         changed["next"] = ""
@@ -84,8 +94,8 @@ def _hash(text: str) -> str:
 
 _NOT_SEEN = (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT)
 _LAST_SEEN = (
-    "The execution did not see how its deployment ended. This page shows what it saw last; "
-    "`quorumshift status` shows what serves now."
+    "The execution ended without recording the deployment's result, so this page shows the last "
+    "known state. Run `quorumshift status` to see what is running now."
 )
 
 
@@ -133,7 +143,7 @@ class PageModel(Timeline):
             "title": titled(found),
             "note": _LAST_SEEN if found["ending"] in _NOT_SEEN and not is_held else "",
             "ending": found["ending"],
-            "cause": failure_of(execution, self.place).text("\n"),
+            "cause": shown_cause(found, failure_of(execution, self.place).text("\n")),
             "execution": execution.name,
             **_name_and_region(execution),
             "cluster": self._cluster,

@@ -69,7 +69,7 @@ def _people(document: dict[str, Any]) -> set[str]:
 def _named(document: dict[str, Any]) -> list[tuple[dict[str, Any], str]]:
     """Find each place that holds an operator's name: the container, and the key."""
     answers = (check.get("evidence") for check in document["checks"])
-    places = [(document["facts"], key) for key in ("asked by", "stopped by")]
+    places = [(document["facts"], key) for key in ("started by", "stopped by")]
     places += [(one, "by") for one in answers]
     return [(holder, key) for holder, key in places if isinstance(holder, dict) and key in holder]
 

@@ -38,14 +38,14 @@ from quorumshift.report.views import view_of
 from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
 
 STAGES_SAY = {
-    "BeforeInstall": "The Raft cluster is checked, and its votes are locked",
-    "Install": "Green starts beside blue",
-    "AfterInstall": "Green's tasks are checked",
-    "AllowTestTraffic": "Test requests are led to green",
-    "AfterAllowTestTraffic": "Green is tried with test requests",
-    "BeforeAllowTraffic": "The Raft cluster is checked again before users get green",
-    "AllowTraffic": "Users move to green",
-    "AfterAllowTraffic": "The votes move to green",
+    "BeforeInstall": "Checking the cluster and locking its voters",
+    "Install": "Starting the green tasks",
+    "AfterInstall": "Checking the green tasks",
+    "AllowTestTraffic": "Routing test traffic to green",
+    "AfterAllowTestTraffic": "Sending test requests to green",
+    "BeforeAllowTraffic": "Checking the cluster again before shifting traffic",
+    "AllowTraffic": "Shifting traffic to green",
+    "AfterAllowTraffic": "Moving the votes to green",
 }
 """What happens at each stage of a deployment."""
 _VOTES_MOVE = "AfterAllowTraffic"
@@ -149,14 +149,14 @@ class SnapshotSeries:
     def _says_of(self, document: Document, known: list[Document]) -> str:
         stop = table(document, "stop")
         if stop.get("unstoppable"):
-            return "The deployment cannot be stopped any more, and goes on to its end"
+            return "The deployment can no longer be stopped, and will run to completion"
         if rollback := table(document, "rollback").get("reason"):
             return f"Rolling back: {rollback}"
         if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
             return "The deployment is being rolled back"
         if pause := self._view.waits_for_approval():
-            who, then = self._view.who_waits, self._view.messages.after_approval(pause)
-            return f"{who} waits for an approval before {then}: approve or reject it"
+            then = self._view.messages.after_approval(pause)
+            return f"Waiting for approval before {then}"
         running = next((str(one["name"]) for one in known if one["status"] == "running"), "")
         if waits := waits_for(document):
             return waits
@@ -165,9 +165,9 @@ class SnapshotSeries:
         if running == _VOTES_MOVE and table(table(document, "observation"), "analysis").get(
             "waits"
         ):
-            return "Green has all users, and the votes wait for its metrics"
+            return "Green has all the traffic. Checking its metrics before the handover"
         if running == _VOTES_MOVE and self._planned is None and _only_blue_is_in(document):
-            return "Green has all users, and blue still has the votes"
+            return "Green has all the traffic, but the blue tasks are still the voters"
         return STAGES_SAY.get(running, str(self._shown.get("says", "")))
 
     def _cluster_of(self, document: Document) -> dict[str, Any]:
@@ -231,11 +231,11 @@ class SnapshotSeries:
         if planned is None:
             return {}
         if planned.decision is IterationDecision.STEP and self._ahead:
-            self._says = f"The votes move to {planned.goal}: {self._ahead[0]['step']}"
+            self._says = f"Moving the votes to {planned.goal}: {self._ahead[0]['step']}"
         elif planned.decision in (IterationDecision.STEP, IterationDecision.DONE):
-            self._says = f"The votes are with {planned.goal}"
+            self._says = f"The {planned.goal} tasks are the voters"
         else:
-            self._says = f"The votes wait: {planned.reason}"
+            self._says = f"The handover is waiting: {planned.reason}"
         votes = {
             "goal": planned.goal.value,
             "done": len(self._done),

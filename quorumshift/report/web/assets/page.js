@@ -9,15 +9,15 @@ const story = {
 };
 const $ = (id) => document.getElementById(id);
 const SIGNS = { done: "✔", running: "▶", failed: "✘", ended: "■", pending: "·", skipped: "–" };
-const NEEDS_GREEN = "The quorum needs green: blue alone has too few votes. A rollback moves votes back first.";
-const COLOURS = { blue: "Blue, the version before", green: "Green, the new version", none: "Without a task" };
+const NEEDS_GREEN = "The blue voters no longer form a quorum on their own, so a rollback must move the votes back first.";
+const COLOURS = { blue: "Blue (previous version)", green: "Green (new version)", none: "Members without a task" };
 /** What a rolling deployment calls the parts of the page, by their ids. It has no traffic and no hooks. */
 const NODE_BY_NODE = {
   "key-votes": "the new tasks' share of the votes",
-  "key-turn": "the rollback began",
+  "key-turn": "rollback started",
   "h-votes": "Steps",
   "h-stages": "Nodes",
-  "h-hooks": "What the checks found",
+  "h-hooks": "Check results",
 };
 
 /** An element with its properties and children. */
@@ -94,9 +94,9 @@ function render() {
   // Never empty: the tab would show the address, which is the password of a live page.
   document.title = dotted(story.name, follows ? story.title : clock(shownAt - story.began), story.execution) || "Deployment";
   show("title", last ? "" : story.title);
-  show("clock", isOver() ? `took ${clock(length())}` : `for ${clock(length())}`);
+  show("clock", isOver() ? `took ${clock(length())}` : `running for ${clock(length())}`);
   show("about", story.execution);
-  show("says", last ? story.title : (frame.says ?? "It begins"));
+  show("says", last ? story.title : (frame.says ?? "Starting"));
   show("cause", last ? story.cause : "");
   show("when", clock(shownAt - story.began));
   if (document.activeElement !== $("at") || follows) $("at").value = ((shownAt - story.began) / length()) * 1000;
@@ -108,7 +108,7 @@ function render() {
   draw("stages", [frame.stages, last], ([stages]) => (stages ?? []).map((one) => stage(one, last)));
   const ringing = frame.alarms ?? [];
   $("alarms").className = ringing.length ? "bad" : "";
-  const quiet = frame.alarms && !last ? "No alarm is in ALARM state" : "";
+  const quiet = frame.alarms && !last ? "No alarms are firing" : "";
   show("alarms", ringing.length ? `In ALARM state: ${ringing.join(", ")}` : quiet);
   renderLog();
 }
@@ -130,14 +130,14 @@ function renderApproval({ testUrl, until }) {
     return ["Try the new version at ", link];
   });
   const left = until - shownAt;
-  const then = story.nodeByNode ? "Then its deadline has passed." : "Then it is rolled back.";
-  show("left", left > 0 ? `About ${clock(left)} left to answer. ${then}` : "The time to answer is up.");
+  const then = story.nodeByNode ? "After that, the deployment times out." : "After that, the deployment rolls back.";
+  show("left", left > 0 ? `About ${clock(left)} left to approve. ${then}` : "The approval has timed out.");
 }
 
 function renderTraffic({ traffic, stages }) {
   // Before the first stage all users are with what served before.
   draw("traffic", traffic ?? (stages ? null : { blue: 100, green: 0 }), (weights) => {
-    if (!weights) return ["Nobody has told how it is split."];
+    if (!weights) return ["The traffic split is unknown."];
     return ["blue", "green"].map((colour) => {
       if (!weights[colour]) return null;
       const part = make("span", { className: colour }, `${colour} ${weights[colour]} %`);
@@ -149,12 +149,12 @@ function renderTraffic({ traffic, stages }) {
 
 function renderCluster({ nodes, cluster, sides }) {
   draw("quorum", cluster, (seen) => {
-    if (!seen) return ["Nobody has looked at it yet."];
-    if (seen.quorum === 0) return [`${seen.healthy} nodes are ready. Whether they are a quorum is not known`];
-    const many = `${seen.voters} ${seen.voters === 1 ? "voter" : "voters"}, ${seen.healthy} healthy; ${seen.quorum} must agree`;
+    if (!seen) return ["The cluster has not been polled yet."];
+    if (seen.quorum === 0) return [`${seen.healthy} nodes are ready. Quorum status is unknown for this server type`];
+    const many = `${seen.healthy} of ${seen.voters} ${seen.voters === 1 ? "voter" : "voters"} healthy (${seen.quorum} required)`;
     const more = seen.tolerance ?? -1;
-    const spare = more < 0 ? "no quorum is known" : more === 0 ? "none may fail" : `${more} may fail`;
-    const leader = seen.leader ? `; ${seen.leader} leads in term ${seen.term}` : "; nobody leads";
+    const spare = more < 0 ? "the quorum is unconfirmed" : more === 0 ? "no more can fail" : `${more} can fail`;
+    const leader = seen.leader ? `. Leader: ${seen.leader} (term ${seen.term})` : ". No leader";
     return [`${many}, so `, make("strong", { className: more < 1 ? "bad" : "" }, spare), leader];
   });
   if (story.nodeByNode) return draw("nodes", nodes, (seen) => [make("ul", {}, ...oneForEach(seen ?? []).map(tile))]);
@@ -184,8 +184,8 @@ function tile(node) {
   const paint = !story.nodeByNode ? node.colour : node.ended ? "none" : node.new ? "new" : "old";
   const isMember = node.standing !== "outside";
   const sick = (isMember && !node.healthy) || (node.ended && isMember);
-  const role = node.leads ? "★ leader" : isMember ? node.standing : "no vote";
-  const state = node.ended ? "its task has ended" : sick ? "not healthy" : isMember || node.healthy ? "" : "starts";
+  const role = node.leads ? "★ leader" : isMember ? node.standing : "non-voter";
+  const state = node.ended ? "task stopped" : sick ? "not healthy" : isMember || node.healthy ? "" : "starting";
   const lag = node.lag == null ? "" : `lag ${node.lag.toLocaleString("en")}`;
   return make(
     "li",
@@ -209,7 +209,7 @@ function renderVotes({ votes, steps, turns = [] }) {
   draw("path", [votes.done, steps, turns], ([done, rows]) => [
     ...rows.flatMap((row, at) => {
       const className = at < done ? "done" : at === done ? "now" : "next";
-      const title = "tolerance" in row ? `${row.why} Then ${row.tolerance} may fail.` : row.why;
+      const title = "tolerance" in row ? `${row.why} Fault tolerance after this step: ${row.tolerance}.` : row.why;
       const mark = row.noReturn ? make("li", { className: "mark", title: NEEDS_GREEN }, "from here the quorum needs green") : null;
       return [...turnsAt(at), mark, make("li", { className, title }, at < done ? `✔ ${row.step}` : row.step)];
     }),
@@ -221,8 +221,8 @@ function renderVotes({ votes, steps, turns = [] }) {
 
 /** Where the handover changed its goal. It has a line of its own: the steps after it go the other way. */
 function turn({ goal, why }) {
-  const back = story.nodeByNode ? "↩ rolled back" : "↩ turned back to blue";
-  const what = goal === "blue" ? back : "↪ on to green again";
+  const back = story.nodeByNode ? "↩ rolled back" : "↩ rolled back to blue";
+  const what = goal === "blue" ? back : "↪ resumed the handover to green";
   return make("li", { className: "turn" }, make("strong", {}, what), why ? `: ${why}` : "");
 }
 
@@ -359,7 +359,7 @@ function axisRow() {
 }
 
 function laneRow(name, bars) {
-  const said = (bar) => `${clock(bar.from - story.began)} ${bar.task} ${bar.role === "outside" ? "no vote" : bar.role}${bar.sick ? ", not healthy" : ""}`;
+  const said = (bar) => `${clock(bar.from - story.began)} ${bar.task} ${bar.role === "outside" ? "non-voter" : bar.role}${bar.sick ? ", not healthy" : ""}`;
   const picture = shape("svg", { viewBox: "0 0 1000 20", preserveAspectRatio: "none", role: "img", "aria-label": bars.map(said).join("; ") });
   const { bakes, verdict } = marks();
   for (const [from, to] of bakes) picture.append(shape("rect", { class: "m-bake", x: x(from), y: 0, width: x(to) - x(from), height: 20 }));
@@ -426,7 +426,7 @@ function renderLog() {
   else if (added.length && story.live && isAtEnd) log.scrollTop = log.scrollHeight;
   const many = (number, which) => (number > 0 ? `${number.toLocaleString("en")} ${which}` : "");
   const unlisted = [many(from, "earlier"), many(news.length - from - ROWS, "later")].filter(Boolean).join(" and ");
-  show("unlisted", unlisted && `${unlisted} events are not listed. Choose another moment to see them.`);
+  show("unlisted", unlisted && `${unlisted} events are not listed. Move the time slider to see them.`);
 }
 
 /** Scrolls the list alone, and only if it must. */
@@ -439,7 +439,7 @@ function keepInView(list, item) {
 
 function row({ at, kind, text, bad }) {
   const after = at - story.began;
-  const seek = make("a", { href: `#at=${after.toFixed(2)}`, title: "Show this moment" }, clock(after));
+  const seek = make("a", { href: `#at=${after.toFixed(2)}`, title: "Jump to this time" }, clock(after));
   return make("li", { className: bad ? "bad" : "" }, seek, make("span", {}, kind), make("span", {}, text));
 }
 
@@ -503,7 +503,7 @@ function ask(action) {
   no.onclick = () => dialog.close();
   yes.onclick = async () => {
     dialog.close();
-    tell(`${action.label}: asked…`, true);
+    tell(`${action.label}: sending request…`, true);
     try {
       const answer = await fetch(`${story.live}/act`, {
         method: "POST",
@@ -513,7 +513,7 @@ function ask(action) {
       const { said } = await answer.json();
       tell(said, answer.ok);
     } catch {
-      tell("The command that serves this page does not answer. Nothing is known of what was asked.", false);
+      tell("The quorumshift command that serves this page did not respond. Your request may or may not have been applied.", false);
     }
   };
   dialog.showModal();
@@ -551,8 +551,8 @@ function listen() {
     lost += 1;
     if (lost > 1) heard.close(); // the command has ended; whoever answers here later is another one
     $("actions").hidden = true;
-    const stop = story.execution ? ` To stop it, type: quorumshift stop ${story.execution}` : "";
-    tell(`The command that serves this page has ended. The page shows what was known before; the deployment goes on.${stop}`, false);
+    const stop = story.execution ? ` To stop it, run: quorumshift stop ${story.execution}` : "";
+    tell(`This page is no longer updating, because the quorumshift command has exited. The deployment continues.${stop}`, false);
   };
   const ticking = setInterval(render, 1000);
 }

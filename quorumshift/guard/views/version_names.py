@@ -1,0 +1,58 @@
+"""Names the old and new versions of a rolling deployment by what differs between them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.rollback import VersionNames, revisions_of, short_image
+from quorumshift.domain.text import and_list
+from quorumshift.guard.model.carried import last_cache
+from quorumshift.guard.model.versions import Image, Version, differ
+
+_MOST_LISTED = 3
+
+
+def version_names(state: DeployState) -> VersionNames:
+    """Name the images that changed. Releases up to 0.3.0 stored only revisions."""
+    try:
+        cache = last_cache(state.data)
+    except (AttributeError, KeyError, TypeError, ValueError):  # truncated, or an unknown format
+        cache = None
+    if cache is None or not any(version.images for version in cache.record.versions.values()):
+        return revisions_of(state)
+    record = cache.record
+    changes = (_changed_image(record.good(name), new) for name, new in record.tried.items())
+    if pairs := [pair for pair in changes if pair]:
+        old, new = map(_listed, zip(*pairs, strict=True))
+    else:
+        images = (image for version in record.versions.values() for image in version.images[:1])
+        old = _listed(short_image(image.name) for image in images)
+        is_edited = differ(record.tried, record.versions)
+        new = "a configuration change" if is_edited else "a redeployment"
+    if record.not_restored:
+        old += ", except for some service settings"
+    is_known = record.tried and all(version.images for version in record.tried.values())
+    return VersionNames(old, new) if pairs or is_known else VersionNames(old)
+
+
+def _changed_image(good: Version, tried: Version) -> tuple[str, str] | None:
+    """Return the old and new image names of the first container whose image changed."""
+    before = {image.container: image for image in good.images}
+    for new in tried.images:
+        if (old := before.get(new.container)) and old.differs(new):
+            return _name(old, new), _name(new, old)
+    return None
+
+
+def _name(image: Image, other: Image) -> str:
+    """Return the shortest name that distinguishes an image from the other one."""
+    if image.name == other.name:  # the tag has moved
+        return short_image(f"{image.name}@{image.digest}")
+    name = short_image(image.name)
+    return image.name if name == short_image(other.name) else name
+
+
+def _listed(names: Iterable[str]) -> str:
+    distinct = sorted(set(names))
+    return and_list(distinct if len(distinct) <= _MOST_LISTED else [distinct[0], "other images"])

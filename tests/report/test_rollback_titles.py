@@ -1,0 +1,116 @@
+"""A rollback's summary starts with what failed and what is running now."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.domain.deployment.poll import REPLACED
+from quorumshift.domain.messages.execution import Execution, Position
+from quorumshift.domain.messages.rollback import without_repeated_digest
+from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.versions import Image, Version
+from quorumshift.report.record import as_text, record, titled
+from tests.pages.playground import playground
+from tests.report.recorded import replayed
+
+OLD, NEW = "sha256:" + "a" * 64, "sha256:" + "b" * 64
+
+
+def version(name, digest="", *sidecars, revision=2, settings="same"):
+    images = (Image("node", f"quay.io/{name}", digest), *sidecars)
+    return Version(f"arn/node:{revision}", images, settings)
+
+
+GOOD = version("etcd:v2", OLD, Image("logs", "fluent-bit:1"), revision=1)
+BAD = version("etcd:bad")
+
+
+def title_of(tried, state="RolledBack", status="FAILED", stored=(), **sections):
+    mark = mark_for("arn:execution", "node:2")
+    saved = Record("r-1", mark, 0, {}, versions={"node-2": GOOD}, tried={"node-2": tried})
+    cache = {"record": to_json(saved) | dict(stored), "identity": {}}
+    data = {
+        "nodeByNode": True,
+        "request": {"follow": True},
+        "deployment": {"id": "r-1", "services": ["node-1", "node-2"], "cache": cache},
+        "observation": {"blamed": ["node-2"]},
+        "stop": {"wasRunning": True},
+    }
+    execution = Execution("arn", "follow-1", status, 0, 1, {}, "", "")
+    found = record(execution, Position(state, data | sections), 1)
+    return titled(found)
+
+
+@pytest.mark.parametrize(
+    ("tried", "expected"),
+    [
+        (BAD, "etcd:v2: etcd:bad"),
+        (version("etcd:v2", NEW), f"etcd:v2@{OLD[:19]}: etcd:v2@{NEW[:19]}"),
+        (version(f"etcd@{NEW}", NEW), f"etcd:v2: etcd@{NEW[:19]}"),
+        (version("typo/etcd:v2"), "quay.io/etcd:v2: quay.io/typo/etcd:v2"),
+        (version("etcd:v2", OLD, Image("logs", "fluent-bit:2")), "fluent-bit:1: fluent-bit:2"),
+        (version("etcd:v2", OLD, settings="other"), "etcd:v2: a configuration change"),
+        (version("etcd:v2", OLD), "etcd:v2: a redeployment"),
+        (version("etcd:v2"), "etcd:v2: a redeployment"),
+    ],
+)
+def test_the_title_names_what_changed(tried, expected):
+    assert title_of(tried) == f"Rolled back to {expected} failed on node-2"
+
+
+def test_an_image_is_not_blamed_for_a_manual_stop():
+    assert title_of(BAD, observation={}).endswith(": etcd:bad did not finish deploying")
+
+
+def test_an_incomplete_rollback_does_not_claim_that_the_old_image_is_running():
+    assert title_of(BAD, "RollingBack", "RUNNING").startswith("Rolling back to etcd:v2: ")
+    held = title_of(BAD, "Held", outcome={"held": True})
+    assert held.startswith("Held while rolling back to etcd:v2: etcd:bad failed")
+    partial = title_of(BAD, stored={"notRestored": {"node-2": ["volumeConfigurations"]}})
+    assert partial.startswith("Rolled back to etcd:v2, except for some service settings: ")
+
+
+def test_a_superseded_deployment_does_not_claim_a_rollback():
+    observation = {"rollout": {"replacedBy": "r-2"}}
+    assert title_of(BAD, "Superseded", observation=observation) == "Superseded: etcd:bad"
+    assert " to " not in titled(replayed("rolled-back", error=REPLACED).record)
+
+
+@pytest.mark.parametrize("stored", [{"versions": {}, "tried": {}}, {"versions": 3}, {"id": None}])
+def test_old_or_unreadable_data_gets_a_title_without_images(stored):
+    expected = "Rolled back to the previous version: the new version failed on node-2"
+    assert title_of(BAD, stored=stored) == expected
+
+
+def test_a_blue_green_rollback_names_both_revisions_and_the_new_image():
+    summary = as_text(replayed("rolled-back").record)
+    assert re.match(r"Rolled back to revision \S+:1: revision \S+:2 \(\S+@sha256:\w{12}\)", summary)
+    assert summary.count("sha256:") == 1
+
+
+def test_digests_are_kept_when_the_nodes_run_different_images():
+    same = f"node-1:1 at {OLD[:19]} (1 task) and node-2:1 at {OLD[:19]} (1 task)"
+    assert without_repeated_digest(same) == "node-1:1 (1 task) and node-2:1 (1 task)"
+    mixed = same.replace(OLD[:19], NEW[:19], 1)
+    assert without_repeated_digest(mixed) == mixed
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("shape", ["static", "static,outside,tagged", "static,outside,forced"])
+def test_a_real_rollback_has_one_title_and_repeats_no_digest(shape, tmp_path):
+    with playground(shape, tmp_path, "bad:voter@0+60") as at:
+        at.somebody_deploys()
+        at.until_ended()
+        found = at.json(0, "history")[0]
+        title = titled(found)
+        assert re.fullmatch(r"Rolled back to \S+: \S+ failed on node-\d \(VoterCrashed\)", title)
+        assert title in at.run(0, f"report -o {tmp_path}/page.html")
+        assert "`quorumshift report`" not in (tmp_path / "page.html").read_text()
+        for summary in (as_text(found), at.message("rolled back")):
+            assert " ".join(summary.split()).startswith(title)
+            digests = re.findall(r"sha256:\w{12}", summary)
+            assert len(digests) == len(set(digests)) == 2, summary
