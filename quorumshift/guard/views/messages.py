@@ -294,7 +294,7 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
 def left_text(left: Left, record: Record | None) -> str:
     """Say how a failed execution has left the services."""
     if left is Left.UNTOUCHED:
-        return "Nothing was touched"
+        return "Nothing was changed"
     if left is Left.HELD:
         return (
             "The deployment is held, so no more nodes will be replaced and the voters remain locked"
