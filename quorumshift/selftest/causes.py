@@ -14,7 +14,7 @@ NO_CAPACITY = re.compile(
 _PATTERNS = {
     CauseKind.DENIED: re.compile(
         r"AccessDenied|UnauthorizedOperation|AuthorizationError|not authorized to"
-        r"|credentials lack|IAM denies"
+        r"|credentials lack|Missing IAM permissions"
     ),
     CauseKind.CAPACITY: NO_CAPACITY,
     CauseKind.IMAGE: re.compile(r"CannotPullContainer|unable to pull"),

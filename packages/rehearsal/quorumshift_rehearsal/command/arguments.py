@@ -172,7 +172,7 @@ def nodes(text: str) -> int:
     number = _number(text, int)
     if number not in NODES:
         why = (
-            "an even-sized cluster tolerates no more failures than one with a node fewer"
+            "an even number of nodes adds no fault tolerance"
             if number % 2 == 0 and number > 3
             else "a cluster with fewer than 3 nodes can't tolerate a failure"
             if number < 3

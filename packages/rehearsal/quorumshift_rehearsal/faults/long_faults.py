@@ -82,7 +82,7 @@ class LongFaults:
         deployment replaces every node."""
         leader = self._victims.leader()
         said = self.command("replace", leader, "--yes")
-        if said.returncode != ExitCode.REFUSED or "replaces every node" not in said.stderr:
+        if said.returncode != ExitCode.REFUSED or "will replace every node" not in said.stderr:
             raise RuntimeError(f"`quorumshift replace` was not rejected as expected: {said}")
         self._say(f"`quorumshift replace {leader}` was rejected: {said.stderr.strip()}")
 

@@ -175,19 +175,19 @@ _CAUSES = {
     "slow-green": "alarm",
     "failing-green": "alarm",
     "slow-learner": "AfterAllowTraffic",
-    "degraded": "tolerance is 0",
-    "damaged-copy": "differs from the majority's",
-    "unapproved": "nobody approved",
-    "unapproved-handover": "nobody approved the handover",
+    "degraded": "tolerate 0 failures",
+    "damaged-copy": "differs from the majority",
+    "unapproved": "not approved",
+    "unapproved-handover": "handover was not approved",
     "hook-crash": "BeforeAllowTraffic",
     "hook-silent": "did not complete within 60 minutes",
-    "hook-killed": "ended without a result",
+    "hook-killed": "failed without reporting a result",
     "alarm": "alarm",
-    "stop": "somebody stopped",
-    "stop-without-functions": "somebody stopped",
+    "stop": "stopped manually",
+    "stop-without-functions": "stopped manually",
 }
 """What the cause says, beside how it ended."""
-_CAUSES_BY_ECS = _CAUSES | {"hook-killed": "The hook recorded no result"}
+_CAUSES_BY_ECS = _CAUSES | {"hook-killed": "The hook did not record a result"}
 """ECS notices a dead hook itself, so the watchdog does not answer for it."""
 
 _IN_FLIGHT = 5
