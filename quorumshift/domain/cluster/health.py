@@ -416,7 +416,12 @@ def _judge_voters(
         inferred = observation.membership is Membership.INFERRED
         return Decision.PROCEED, (healthy, _PIECED_TOGETHER) if inferred else (healthy,)
     if tolerance < policy.tolerance and (health.complaints or not reasons):
-        shortage = _shortage_text(voters, health, tolerance, policy)
+        changing = _membership_change_text(observation, health.leader, policy)
+        shortage = (
+            changing
+            if changing and tolerance < 0
+            else _shortage_text(voters, health, tolerance, policy)
+        )
         if not reasons and _may_recover(voters, policy):
             return Decision.WAIT, (shortage,)
         reasons.append(shortage)
@@ -441,6 +446,28 @@ def _may_recover(voters: Sequence[Node], policy: Policy) -> bool:
     """Whether the tolerance would be reached if every voter that answers became healthy."""
     answering = sum(node.report is not None for node in voters)
     return answering - quorum(len(voters)) >= policy.tolerance
+
+
+def _membership_change_text(observation: ClusterObservation, leader: Node, policy: Policy) -> str:
+    """Explain voters that count as unhealthy only because their member lists differ. A poll reads
+    the nodes and the member list separately, so a promotion in between affects all of them.
+    Empty unless a majority of every reported list is otherwise healthy."""
+    voters = observation.voters
+
+    def other_complaint(node: Node) -> str:
+        report = node.report and replace(node.report, voters=None, learns=False)
+        return complaint(replace(node, report=report), leader, voters, policy)
+
+    working = {node.raft_id for node in observation.nodes if not other_complaint(node)}
+    reported = [node.report.voters for node in voters if node.report and node.report.voters]
+    listed = frozenset(node.raft_id for node in voters)
+    if any(len(working & ids) < quorum(len(ids)) for ids in (listed, *reported)):
+        return ""
+    others = (f" {node.address} {why}." for node in voters if (why := other_complaint(node)))
+    return (
+        f"{len(working & listed)} of {len(voters)} voters are in sync with the leader, but the "
+        f"member lists differ, which is normal briefly during a membership change.{''.join(others)}"
+    )
 
 
 def _shortage_text(

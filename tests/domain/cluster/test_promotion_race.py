@@ -1,0 +1,50 @@
+"""A poll reads the nodes and the member list separately, so a promotion can fall in between."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.policy import Policy
+from tests.domain.cluster_builder import cluster
+
+BEFORE, AFTER = ("b1", "b2", "b3"), ("b1", "b2", "b3", "g1")
+
+
+def verdict(listed, reported, down=(), behind=()):
+    def polled(node):
+        report = node.report and replace(
+            node.report,
+            voters=frozenset(f"id-{name}" for name in reported),
+            learns=node.address not in reported,
+            last_index=0 if node.address in behind else 1_000_000,
+        )
+        return replace(node, report=report)
+
+    seen = cluster(green=("g1",), voters=listed, down=down)
+    return assess(replace(seen, nodes=tuple(map(polled, seen.nodes))), Policy())
+
+
+@pytest.mark.parametrize(("listed", "reported"), [(AFTER, BEFORE), (BEFORE, AFTER)])
+def test_a_promotion_during_a_poll_is_not_a_lost_quorum(listed, reported):
+    found = verdict(listed, reported)
+    assert "quorum is lost" not in found.sentence
+    assert "membership change" in found.sentence
+    assert found.decision is Decision.WAIT
+
+
+def test_a_voter_that_is_down_during_a_promotion_is_still_reported():
+    found = verdict(AFTER, BEFORE, down=("b3",))
+    assert "b3 did not respond" in found.sentence
+    assert found.decision is Decision.ABORT
+
+
+def test_a_real_loss_during_a_promotion_is_still_reported():
+    assert "quorum is lost" in verdict(AFTER, BEFORE, behind=("b2", "b3")).sentence
+    assert verdict(AFTER, BEFORE, down=("b2", "b3")).decision is Decision.ABORT
+
+
+def test_a_majority_of_only_the_older_member_list_is_not_enough():
+    assert "quorum is lost" in verdict(BEFORE, AFTER, down=("b3",)).sentence
