@@ -276,7 +276,7 @@ def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) 
     if stack is None or "asServed" in stack.request_keys:
         return ""
     return (
-        f"{stack.lacks('how to copy a named revision')}, or register the copy yourself: "
+        f"{stack.lacks('copying a named revision')}, or register the copy yourself: "
         "`quorumshift deploy --task-definition FILE.json`"
     )
 

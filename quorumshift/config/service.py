@@ -496,7 +496,7 @@ def _check_variables(configuration: Configuration, origin: Origin) -> None:
             origin.refuse(
                 f"service.environment.{name}",
                 "contains a URL with a password, and anyone with console access can read "
-                "plain-text variables. Move the URL to [service.secrets]",
+                "plain-text variables. Store the URL as a secret, and list it in [adopt.secrets]",
             )
         origin.refuse(
             f"service.environment.{name}",

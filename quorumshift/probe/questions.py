@@ -44,7 +44,7 @@ class Question:
 _UNSAFE = (
     'don\'t use engine = "ecs" in production. Any rollback after votes have moved, including one '
     "that an alarm triggers, could lose the quorum, and no setting prevents that (see "
-    "docs/blue-green/engines.md#the-one-case-that-is-not-safe)."
+    "docs/blue-green/engines.md#when-a-rollback-can-lose-the-quorum)."
 )
 CODEDEPLOY_PROTECTS = Question(
     "codedeploy_protects",

@@ -66,7 +66,7 @@ def _all(document: Document) -> Iterator[Finding]:
         yield Finding("step", f"step {step['at']} {text}", text, dict(step))
     yield from _stages(document)
     if weights := view.traffic():
-        text = f"blue {weights['blue']:g} %, green {weights['green']:g} %"
+        text = f"blue {weights['blue']:g}%, green {weights['green']:g}%"
         yield Finding("traffic", "traffic", text, dict(weights))
     for check in checks(document):
         text = f"{check['name']}: {pass_or_fail(check['passed'])}. {check['reason']}"

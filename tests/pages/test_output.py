@@ -166,7 +166,7 @@ def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tm
         assert at.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
     named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
     found = sections((ROOT / RUNBOOK).read_text())
-    restores = ("restore-the-cluster", "the-data-are-lost", guard.NO_SNAPSHOT)
+    restores = ("restore-the-cluster", "data-was-lost", guard.NO_SNAPSHOT)
     assert [*found] == ["runbook", *named, *restores, guard.HOTFIX, guard.BROKEN]
 
 

@@ -18,6 +18,21 @@ QUALIFIED = ("blue-green/operations",)
 """Pages whose name includes their folder, because an older page has the same file name."""
 FOLDERS = ("servers", "reference", "internals")
 MOVED = {
+    "any-server#how-to-ask": "any-server#declare-the-checks",
+    "before-you-install#its-rights": "before-you-install#the-guards-permissions",
+    "before-you-install#only-the-locks": "before-you-install#run-the-quick-test",
+    "before-you-install#what-fits": "before-you-install#requirements",
+    "before-you-install#what-it-does-unasked": "before-you-install#automatic-actions",
+    "checks#green-against-blue": "checks#compare-green-with-blue",
+    "consul-nomad#shapes": "consul-nomad#service-layouts",
+    "consul-nomad#traps": "consul-nomad#pitfalls",
+    "deploy#overrule-the-guard": "deploy#override-the-guard",
+    "design#10-little-runs-beside-production-credentials": (
+        "design#10-limit-exposure-of-production-credentials"
+    ),
+    "design#11-a-rehearsal-is-another-aws-not-a-flag": (
+        "design#11-rehearsals-run-unmodified-production-code"
+    ),
     "design#5-the-guard-has-a-table-and-bluegreen-has-none": (
         "design#5-only-the-guard-needs-a-database"
     ),
@@ -25,35 +40,38 @@ MOVED = {
     "design#7-three-engines-one-set-of-decisions": "design#7-decision-logic-is-shared",
     "design#8-an-operator-decides-what-loses-data": "design#8-recovery-requires-an-operator",
     "design#9-three-stacks-and-nothing-looked-up": "design#9-three-stacks-with-no-lookups",
-    "design#10-little-runs-beside-production-credentials": (
-        "design#10-limit-exposure-of-production-credentials"
-    ),
-    "design#11-a-rehearsal-is-another-aws-not-a-flag": (
-        "design#11-rehearsals-run-unmodified-production-code"
-    ),
+    "engines#the-one-case-that-is-not-safe": "engines#when-a-rollback-can-lose-the-quorum",
     "getting-started#slack": "monitoring#slack",
     "getting-started#systems": "try-it#other-systems",
     "guarantees#known-defects-of-the-guard": "guarantees#known-exceptions",
+    "guarantees#the-tests-do-not-show": "testing#what-has-and-hasnt-been-tested",
+    "guarantees#these-can-cost-the-quorum": "guarantees#when-the-quorum-can-be-lost",
     "guarantees#these-mislead-or-go-unreported": "guarantees#monitoring-blind-spots",
     "guarantees#what-holds": "guarantees#what-is-guaranteed",
-    "guarantees#the-tests-do-not-show": "testing#what-has-and-hasnt-been-tested",
-    "guarantees#what-it-needs-of-aws": "testing#what-it-needs-of-aws",
+    "guarantees#what-it-needs-of-aws": "testing#assumptions-about-aws",
+    "guard#a-guard-that-only-observes": "guard#observe-only-mode",
     "guard#after-the-deployment": "deploy#after-the-deployment",
     "guard#changes-that-go-one-way": "irreversible",
-    "guard#overrule-the-guard": "deploy#overrule-the-guard",
+    "guard#if-there-is-nothing-to-go-back-to": "guard#if-there-is-no-version-to-roll-back-to",
+    "guard#one-service-after-the-other": "guard#serial-deployments",
+    "guard#overrule-the-guard": "deploy#override-the-guard",
     "guard#the-bake": "deploy#the-bake",
+    "guard#twins-and-other-clusters": "guard#duplicate-nodes-and-other-clusters",
+    "install#in-a-companys-account": "install#install-in-a-restricted-account",
+    "nats#traps": "nats#pitfalls",
     "operations#change-the-stacks": "getting-started#change-the-stacks",
     "operations#gaps-in-the-guard": "monitoring#gaps-in-the-guard",
     "operations#irreversible-deployments": "irreversible",
     "operations#logs-and-records": "monitoring#logs-and-records",
     "operations#monitoring": "monitoring",
+    "operations#several-guards-and-no-file": (
+        "operations#manage-guards-without-a-configuration-file"
+    ),
+    "operations#without-the-command": "operations#without-the-cli",
     "performance#what-a-guard-costs": "before-you-install#what-it-costs",
-    "policies#when-to-print-it-again": "policies#when-to-regenerate-a-policy",
     "policies#what-they-reach-beyond-the-guard": "policies#access-beyond-the-guard",
-    "before-you-install#its-rights": "before-you-install#the-guards-permissions",
-    "before-you-install#only-the-locks": "before-you-install#run-the-quick-test",
-    "before-you-install#what-fits": "before-you-install#requirements",
-    "before-you-install#what-it-does-unasked": "before-you-install#automatic-actions",
+    "policies#when-to-print-it-again": "policies#when-to-regenerate-a-policy",
+    "rehearsal#what-plays-the-service": "rehearsal#choose-the-service-to-rehearse",
     "rehearsal#where-it-differs-from-aws": "testing#where-a-rehearsal-differs-from-aws",
     "rolling": "install",
     "rolling#a-bad-version": "deploy#a-bad-version",
@@ -62,13 +80,21 @@ MOVED = {
     "rolling#guard-a-running-cluster": "install",
     "rolling#other-peoples-deployments": "deploy#with-your-pipeline",
     "rolling#rolling-deployments": "before-you-install",
-    "rolling#several-guards-and-no-file": "operations#several-guards-and-no-file",
+    "rolling#several-guards-and-no-file": "operations#manage-guards-without-a-configuration-file",
     "rolling#the-bake": "deploy#the-bake",
+    "runbook#a-deployment-waits": "runbook#a-deployment-is-waiting",
+    "runbook#the-data-are-lost": "runbook#data-was-lost",
+    "snaketron#the-table-servers": "snaketron#the-servers-table",
     "testing#the-tests-do-not-show": "testing#what-has-and-hasnt-been-tested",
+    "testing#what-it-needs-of-aws": "testing#assumptions-about-aws",
     "troubleshooting#an-operator-must-look": "troubleshooting#manual-action-is-needed",
     "tutorial": "try-it",
     "tutorial#tutorial-guard-a-cluster": "try-it",
+    "vault#options-that-hide-or-restrict": "vault#options-that-restrict-access",
+    "vault#rights": "vault#permissions",
+    "your-own-raft#a-library-with-less": "your-own-raft#libraries-with-fewer-features",
     "your-own-raft#admin-apis-that-can-only-be-read": "your-own-raft#an-existing-admin-api",
+    "zookeeper#traps": "zookeeper#pitfalls",
 }
 """A page or section of an earlier release → where its text is. Installed guards and users' files
 keep the old names. A section that is not listed has moved with its page."""

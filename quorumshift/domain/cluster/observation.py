@@ -307,11 +307,6 @@ class ClusterObservation:
         return "node" if self.declared else "voter"
 
     @property
-    def verb(self) -> str:
-        """The same for what it does."""
-        return "serve" if self.declared else "vote"
-
-    @property
     def desired_voters(self) -> int:
         """How many voters the cluster should have."""
         return self.desired if self.wanted_voters is None else self.wanted_voters

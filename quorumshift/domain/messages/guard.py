@@ -14,7 +14,8 @@ from quorumshift.domain.messages.headlines import Event
 from quorumshift.domain.observing import NOT_GUARDED
 from quorumshift.domain.text import nodes_are
 
-WAITS, ROLLED_BACK, NODE_DOWN = "a-deployment-waits", "a-version-was-rolled-back", "a-node-is-down"
+WAITS = "a-deployment-is-waiting"
+ROLLED_BACK, NODE_DOWN = "a-version-was-rolled-back", "a-node-is-down"
 QUORUM_LOST, HOTFIX = "the-quorum-is-lost", "a-hotfix-must-go-out-now"
 BROKEN = "the-guard-is-broken"
 """The sections of docs/runbook.md."""
