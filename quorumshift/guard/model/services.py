@@ -129,7 +129,12 @@ class ServiceState:
         version = self.planned or Version(primary.revision)
         if started := self.started:
             version = ([task for task in started if task.wanted] or started)[-1].version
-        return replace(version, deployment=primary.id, setup=fingerprint(self.setup))
+        return replace(
+            version,
+            deployment=primary.id,
+            setup=fingerprint(self.setup),
+            setup_hashes=setups.hashes(self.setup),
+        )
 
     @cached_property
     def setup(self) -> str:
@@ -158,7 +163,7 @@ class ServiceState:
         It is equal for services that get the same edit, and empty if only the images differ. If a
         revision can't be read, the hash covers all settings, so different edits never match.
         """
-        values = [after.setup] if before.setup_differs(after) else []
+        values = after.setup_changes(before)
         old = self.revisions.get(before.revision)
         new = self.revisions.get(after.revision)
         if old and new:
@@ -172,7 +177,9 @@ class ServiceState:
         return version.is_same(self.version) and not self.replaced
 
     def as_read_now(self, stored: Version) -> Version:
-        """Return a stored version with today's fingerprint of its revision, if that is listed."""
+        """Return a stored version with today's fingerprints, as far as ECS still lists it."""
+        if stored.setup == self.version.setup:
+            stored = replace(stored, setup_hashes=self.version.setup_hashes)
         for version in (self.version, *(task.version for task in self.tasks)):
             if version.revision == stored.revision and version.settings and stored.settings:
                 is_stale = version.settings != stored.settings

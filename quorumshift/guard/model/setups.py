@@ -10,6 +10,8 @@ import json
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from quorumshift.guard.model.versions import fingerprint
+
 _OF_DEPLOYMENT: Mapping[str, Any] = {
     "networkConfiguration": None,
     "platformVersion": None,
@@ -28,6 +30,18 @@ def read(service: Mapping[str, Any], primary: Mapping[str, Any]) -> str:
     parts = {key: (service if key in _OF_SERVICE else primary).get(key) for key in _REMOVED}
     given = {key: value for key, value in parts.items() if value and value != _REMOVED[key]}
     return json.dumps(_ordered(given), separators=(",", ":"))
+
+
+def hashes(setup: str) -> str:
+    """Return a comma-separated hash of each setting. The subnets count as a setting of their own.
+
+    The order is stored, so add new settings at the end. Names are left out to save space, because
+    an execution's data holds several versions of every service.
+    """
+    settings = json.loads(setup)
+    network = settings.get("networkConfiguration", {}).get("awsvpcConfiguration", {})
+    values = [network.pop("subnets", None), *map(settings.get, _REMOVED)]
+    return ",".join(fingerprint(json.dumps(value))[:8] if value else "" for value in values)
 
 
 def parameters(now: str, wanted: str) -> dict[str, Any]:

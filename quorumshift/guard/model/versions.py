@@ -54,6 +54,8 @@ class Version(KeepsUnknownKeys):
     """It writes to a volume that outlives the task."""
     setup: str = ""
     """A fingerprint of the service's own settings; see ``setups``. Empty: they are not known."""
+    setup_hashes: str = ""
+    """One hash per setting; see ``setups.hashes``. Releases up to 0.5.0 didn't store these."""
 
     @property
     def is_complete(self) -> bool:
@@ -91,6 +93,16 @@ class Version(KeepsUnknownKeys):
         """Whether the service's own settings are known to be others."""
         comparable = self.setup and other.setup and self.deployment != other.deployment
         return bool(comparable) and self.setup != other.setup
+
+    def setup_changes(self, before: Version) -> list[str]:
+        """Identify the service settings that have changed, with their new values. Unchanged ones
+        are left out, because each node's service usually has its own subnet and DNS name."""
+        if not before.setup_differs(self):
+            return []
+        if not (before.setup_hashes and self.setup_hashes):
+            return [self.setup]
+        pairs = zip(before.setup_hashes.split(","), self.setup_hashes.split(","), strict=False)
+        return [",".join("unchanged" if old == new else new for old, new in pairs)]
 
     def has_images_of(self, other: Version) -> bool:
         """Whether none of its images is known to be another."""

@@ -63,5 +63,5 @@ def _best_known_version(state: State, service: ServiceState) -> Version:
     version = service.version
     good = state.good.get(service.name, version)
     if good.is_same(version) and not version.is_complete:
-        return replace(good, setup=version.setup)
+        return replace(good, setup=version.setup, setup_hashes=version.setup_hashes)
     return version
