@@ -53,7 +53,9 @@ def deploy(team, tag, *percentages):
     assert (code == 0) == ("deployed" in last.text), (code, last.text)
     runs = {task.task_definition["taskDefinitionArn"].rpartition("/")[2] for task in team.tasks()}
     named = re.search(r"Now running: (.*?)\. ", message)
-    assert set(re.findall(r"([\w-]+:\d+) at sha256:", named[1])) == runs, (message, runs)
+    # A digest follows each revision, or the whole list if they all share it.
+    revision = r"([\w-]+:\d+) (?=at sha256:|\(\d+ tasks?\).* at sha256:\w+$)"
+    assert set(re.findall(revision, named[1])) == runs, (message, runs)
     assert team.run("verify").startswith("Healthy")
     return last.text, message
 

@@ -54,7 +54,7 @@ class ChainTeam(ZooKeeperTeam):
         """The nodes for whose bake any poll of these executions has waited."""
         pages = self.world.client("stepfunctions").get_paginator("get_execution_history")
         history = str([list(pages.paginate(executionArn=arn)) for arn in executions])
-        return set(re.findall(r"([\w.-]+) must \w+ for \d+ s to prove its version", history))
+        return set(re.findall(r"([\w.-]+) is baking and must stay healthy for \d+ s", history))
 
 
 def replace_all(team, what, command):

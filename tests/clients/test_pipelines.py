@@ -120,7 +120,7 @@ class PipelineTeam(Team):
 def opentofu(team):
     lines = LINES["OpenTofu and Terraform"]
     team.deploy_good(lines, "tofu-good")
-    assert "tofu ended with 1" in team.deploy_bad(lines, "tofu-bad")
+    assert "tofu exited with code 1" in team.deploy_bad(lines, "tofu-bad")
     team.deploy_good(lines, "tofu-fix")
 
 
@@ -139,7 +139,7 @@ def ecs_deploy(team):
     team.deploy_good(lines, "ecs-fix")
     code, said = team.deploy(f"{WAIT}ecs deploy main node-1 --tag v2", "ecs-plain")
     assert (code, team.versions()) == (1, {"ecs-fix", "ecs-plain"})
-    assert "ecs ended with 1, although what it had begun is deployed." in said
+    assert "ecs exited with code 1, but the deployment that it started succeeded." in said
 
 
 def action(team):

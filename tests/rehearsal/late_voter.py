@@ -28,7 +28,7 @@ def main():
     with Rehearsal(options) as rehearsal:
 
         def at_the_first_step(event):
-            if event.text == "AllowTraffic starts":
+            if event.text == "AllowTraffic started":
                 stall_a_follower(rehearsal)
 
         rehearsal.world.events.listen(at_the_first_step)

@@ -149,7 +149,7 @@ def play():
         team.aws.schedules.hold(team.configuration.names.backup)
         assert "sample-1.sample.internal" in team.shell("cat /etc/hosts")
         (good,) = team.snapshots()
-        assert re.search(r"snapshot +the newest is \d+ min old", team.command("status"))
+        assert re.search(r"snapshot +the latest is \d+ min old", team.command("status"))
         assert team.tasks() == team.first_tasks
 
         lose_volumes(team)

@@ -32,7 +32,7 @@ def opened(told: Path) -> Iterator[Page]:
         until(lambda: page.evaluate("true") and held)[0].abort()
         yield page
         lost, back, *_ = page.evaluate("told")
-        assert "The page shows what was known before" in lost
+        assert "This page is no longer updating" in lost
         assert back == ""
 
 
@@ -50,11 +50,11 @@ def a_person_approves_and_then_stops(described: Path, told: Path) -> None:
     with told.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
         try:
             with opened(told) as page:
-                shows(page, "checks", "it needs an approval")
+                shows(page, "checks", "Approval is required")
                 press(page, "Approve")
-                shows(page, "says", "Users move to green")
+                shows(page, "says", "Shifting traffic to green")
                 press(page, "Stop")
-                shows(page, "says", "Rolled back: sample")
+                shows(page, "says", "Rolled back to revision sample")
                 assert "stopped by " in text(page, "cause")
                 assert "approved by" in text(page, "checks")
             assert process.wait() == 3

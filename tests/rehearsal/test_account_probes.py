@@ -194,7 +194,7 @@ def test_each_probe_of_rolling_deployments_reports_its_setting(
 
     def tell(text: str) -> None:
         print(text)
-        if text.endswith("the released task still runs"):
+        if text.endswith("the unprotected task is still running"):
             account.uncertain.stops_released = "at-once"
 
     clock, values = Hurried(), [answer.value for answer in ROLLING[name].answers]
@@ -236,7 +236,7 @@ def test_the_command_drains_an_empty_instance_and_makes_it_active_again(
     account.uncertain.protects_draining = protects
     asking = (account, monkeypatch, Hurried(), "protects_draining", "--instance")
     assert command(*asking, "i-0123") == 2
-    assert "that runs no task" in capsys.readouterr().err
+    assert "with no running tasks" in capsys.readouterr().err
     assert command(*asking, instance.id) == 0
     assert json.loads(capsys.readouterr().out)["answer"] == str(protects).lower()
     which = {"cluster": account.cluster, "containerInstances": [instance.arn]}
@@ -253,7 +253,7 @@ def test_the_command_answers_and_removes_what_it_made(
     said = capsys.readouterr()
     found = fitting("probe", said.out)
     assert (found["question"], found["answer"], found["left"]) == ("protected", "leave", [])
-    assert "cost less than 0.10 US dollars" in " ".join(said.err.split())
+    assert "cost less than $0.10" in " ".join(said.err.split())
     assert account.left() == []
 
 

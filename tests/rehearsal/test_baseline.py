@@ -36,10 +36,10 @@ ARM = [
 def test_a_lost_quorum_is_news_once_and_so_is_its_return() -> None:
     good, bad = seen(answering=4, lost=0.0), seen(answering=3, lost=0.1)
     lost = changes(good, bad)
-    assert lost == ["the quorum is lost: 3 of 6 voters answer, 4 must"]
+    assert lost == ["quorum lost: 3 of 6 voters responding (4 required)"]
     assert changes(bad, bad) == []
     assert changes(bad, seen(answering=4, lost=2.0)) == [
-        "there is a quorum again: 4 of 6 voters answer, 4 must"
+        "quorum restored: 4 of 6 voters responding (4 required)"
     ]
 
 
@@ -81,7 +81,7 @@ def test_the_baseline_loses_the_quorum() -> None:
     assert today["writes"]["unreadable"] == today["writes"]["acknowledged"] > 0
     assert (today["hooks"], today["states"], today["apiCalls"]) == ([], [], 0)
     assert "(6 voters)" in run.stderr
-    assert "the quorum is lost: 3 of 6 voters answer, 4 must" in run.stderr
+    assert "quorum lost: 3 of 6 voters responding (4 required)" in run.stderr
 
 
 @pytest.mark.slow
@@ -91,14 +91,16 @@ def test_nothing_is_left_of_an_arm(number: signal.Signals) -> None:
         [*COMMAND, "--rate", "20"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as run:
         assert run.stderr is not None
-        said = next(line for line in run.stderr if "starting the embedded AWS" in line)
+        said = next(line for line in run.stderr if "starting the simulated AWS" in line)
         (arm,) = children(run.pid)
         started = until(lambda: set(children(arm)))
         run.send_signal(number)
         rest = run.stderr.read()  # until the last process that shares it has ended
         code = run.wait(20)
     assert code == (-number if number is signal.SIGKILL else 130), said + rest
-    assert rest.count("interrupted; everything was ended") == (number is not signal.SIGKILL)
+    assert rest.count("interrupted; all of the rehearsal's processes were stopped") == (
+        number is not signal.SIGKILL
+    )
     until(lambda: not any(Path(f"/proc/{pid}").exists() for pid in (arm, *started)))
 
 

@@ -76,7 +76,7 @@ def scenario(stage, assembly):
     until(lambda: "sns:Publish" in used(RECONCILE, KEEP))
     plan = invoke(RECOVER)["plan"]
     assert plan["decision"] == "bootstrap", plan
-    assert "wait for `quorumshift recover`" in invoke(KEEP)["failed"][0]
+    assert "until you run `quorumshift recover`" in invoke(KEEP)["failed"][0]
     assert store.read() == first
     assert invoke(RECOVER, way=f"bootstrap-{plan['recordVersion']}")["done"]
     assert not {one.node for one in running().nodes} & {one.node for one in first.nodes}

@@ -122,7 +122,7 @@ def test_a_build_that_is_stopped_pushes_nothing(
     assert builds.stop("mark-2") == build
     assert builds.stop("mark-2") is None
     seen = builds.describe(build)
-    assert (seen.running, seen.phase, seen.said) == (False, "BUILD", "somebody stopped it")
+    assert (seen.running, seen.phase, seen.said) == (False, "BUILD", "the build was stopped")
     assert pushed == []
 
 

@@ -157,13 +157,13 @@ def test_an_execution_is_named_by_arn_name_or_latest(
     service.machine(state("VerifyRaft"), GOOD)
     code, _, said = run(service, capsys, "watch")
     assert code == 1
-    assert "nothing was ever deployed" in said
+    assert "has no executions yet" in said
     arn = service.start("named")
     for text in (arn, "named", "latest"):
         assert "execution  named" in run(service, capsys, "watch", text)[1]
     code, _, said = run(service, capsys, "watch", "nobody")
     assert code == 1
-    assert "there is no execution 'nobody'" in said
+    assert "execution 'nobody' not found" in said
     assert len(said.splitlines()) == 1
 
 
@@ -177,7 +177,7 @@ def test_another_state_machines_execution_is_not_touched(
     for verb in ("watch", "stop"):
         code, page, said = run(service, capsys, verb, arn)
         assert (code, page) == (1, "")
-        assert f"of {service.name}-deploy" in said
+        assert f"in state machine {service.name}-deploy" in said
     assert client.describe_execution(executionArn=arn)["status"] == "RUNNING"
     client.stop_execution(executionArn=arn)
 
@@ -197,7 +197,7 @@ def test_a_lost_reply_does_not_end_the_watching(
     monkeypatch.setattr(StepFunctionsExecutions, "history", history)
     code, _, said = run(service, capsys, "watch")
     assert code == 0
-    assert said.count("no reply from AWS; try again (this command keeps trying") == 2
+    assert said.count("no reply from AWS; try again (retrying;") == 2
     assert said.count("state       VerifyRaft") == 1
 
 
@@ -226,14 +226,14 @@ def test_before_a_deployment_exists_the_execution_is_stopped(
     service.start("early")
     code, page, said = run(service, capsys, "stop", "--no-wait")
     assert code == 0
-    assert "no deployment existed: the execution early was stopped; nothing was touched" in page
+    assert "stopped execution early before it created a deployment; nothing was changed" in page
     code, page, _ = run(service, capsys, "watch", "early")
     assert code == 4
     assert re.search(r"stopped by \S+ before a deployment existed", page)
     code, text, said = run(service, capsys, "stop", "early", "--output", "json")
     document = fitting("stop", text)
     assert (code, document["deed"]) == (0, "nothing")
-    assert "has ended and deployed nothing" in document["text"]
+    assert "has already ended without deploying anything" in document["text"]
     assert said == ""
 
 
@@ -246,8 +246,10 @@ def test_the_one_that_runs_is_meant_and_not_a_later_one_that_has_ended(
     service.world.client("stepfunctions").stop_execution(executionArn=service.start("later"))
     code, page, _ = run(service, capsys, "stop", "--no-wait")
     assert code == 0
-    assert "the execution runs was stopped" in page
-    assert "later has ended" in run(service, capsys, "stop")[1], "if none runs, the last one"
+    assert "stopped execution runs" in page
+    assert "later has already ended" in run(service, capsys, "stop")[1], (
+        "if none runs, the last one"
+    )
 
 
 def test_ctrl_c_stops_the_watching_and_not_the_deployment(service: Deployed) -> None:
@@ -265,7 +267,7 @@ def test_ctrl_c_stops_the_watching_and_not_the_deployment(service: Deployed) -> 
         process.send_signal(signal.SIGINT)
         said = process.stderr.read()
     assert process.returncode == 130
-    assert "the deployment goes on" in said
+    assert "the deployment is still running" in said
     assert "quorumshift stop long" in said
     assert "Traceback" not in said
     client = service.world.client("stepfunctions")
@@ -290,7 +292,7 @@ def test_on_a_terminal_there_is_a_picture_which_leaves_the_terminal_clean(
         os.close(theirs)
         shown = read_until(terminal, "WaitForDeployment")
         process.send_signal(signal.SIGINT)
-        shown += read_until(terminal, "to stop it: quorumshift stop drawn")
+        shown += read_until(terminal, "stop it with `quorumshift stop drawn`")
     os.close(terminal)
     assert process.returncode == 130
     assert "app:1 → app:2" in shown
@@ -313,5 +315,5 @@ def test_a_service_that_is_not_there_gets_one_line(
     for verb in ("watch", "stop", "history"):
         code, page, said = run(service, capsys, verb)
         assert (code, page) == (1, "")
-        assert f"the service {service.name} is not deployed here" in said
+        assert f"service {service.name} is not deployed in this account" in said
         assert len(said.splitlines()) == 1

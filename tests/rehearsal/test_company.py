@@ -170,7 +170,9 @@ class Company:
         assert bool(pasted) is (cluster == CLUSTERS[0]), "the endpoint admits only the tasks"
         self.typed(cluster, " && ".join(pasted))
         self.grant(cluster, "install")
-        assert "IAM denies iam:CreateRole" in self.install(cluster, (4,))
+        assert re.search(
+            "Missing IAM permissions for [^.]*: iam:CreateRole", self.install(cluster, (4,))
+        )
         for kind in ("cloudformation", "on-call"):
             self.grant(cluster, kind)
 
@@ -247,14 +249,16 @@ def play(company):
     file = company.folder / "staging" / "quorumshift.toml"
     good = file.read_text()
     company.edit("staging", "port = 2379\npeer_port", "port = 2479\npeer_port")
-    assert "The update was undone: the guard no longer reaches" in company.install("staging", (3,))
+    assert "The update was rolled back because the guard can no longer reach" in company.install(
+        "staging", (3,)
+    )
     file.write_text(good)
     assert company.typed("staging", "quorumshift verify", by="staging-on-call").startswith(
         "Healthy"
     )
 
     said = company.typed("staging", "quorumshift uninstall --yes", by="staging-install")
-    assert said.index("3 locks are released") < said.index("DELETE_IN_PROGRESS")
+    assert said.index("Released 3 locks") < said.index("DELETE_IN_PROGRESS")
     assert [company.locks(cluster) for cluster in CLUSTERS] == [3, 0]
     assert "3 of 3 voters are locked" in company.install("staging")
     assert [company.locks(cluster) for cluster in CLUSTERS] == [3, 3]

@@ -29,7 +29,7 @@ def test_sound_copies_are_deployed(server):
         pytest.skip(str(error))
     result = rehearse(f"--engine rolling --service {server} --rate 100")
     assert result["outcome"] == "Deployed", result["cause"]
-    assert "members agree in" in result["hooks"][-1]["reason"]
+    assert "Data matches on" in result["hooks"][-1]["reason"]
 
 
 @pytest.mark.parametrize(
@@ -38,4 +38,4 @@ def test_sound_copies_are_deployed(server):
 def test_every_write_outlives_a_damaged_leader(engine, ends):
     result = rehearse(f"--engine {engine} --service etcd --rate 20 --fault damaged-copy")
     assert result["outcome"] in ends, result["cause"]
-    assert result["outcome"] == "Deployed" or "differs from the majority's" in result["cause"]
+    assert result["outcome"] == "Deployed" or "differs from the majority" in result["cause"]

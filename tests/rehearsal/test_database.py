@@ -175,10 +175,10 @@ def test_only_what_the_dead_left_is_removed(tmp_path: Path) -> None:
 
 def test_a_wheel_that_is_missing_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorumshift_rehearsal.database.server._WHEEL", "no_such_wheel")
-    with pytest.raises(QuorumshiftError, match="found no such wheel; install"):
+    with pytest.raises(QuorumshiftError, match="is not installed; install"):
         installation()
     monkeypatch.setattr("quorumshift_rehearsal.database.server._WHEEL", "infra")
-    with pytest.raises(QuorumshiftError, match="found no pginstall18 in it"):
+    with pytest.raises(QuorumshiftError, match="has no pginstall18"):
         installation()
 
 
@@ -203,5 +203,5 @@ def test_it_starts_for_a_root_user_without_capabilities(tmp_path):
 
 def test_without_a_compiler_that_user_is_told_what_to_do(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(CannotStart, match=r"no C compiler.*as an ordinary user"):
+    with pytest.raises(CannotStart, match=r"no C compiler.*as a non-root user"):
         build_library(tmp_path)

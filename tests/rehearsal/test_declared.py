@@ -135,4 +135,4 @@ def test_a_server_without_a_stand_in_is_refused_with_what_to_do(tmp_path, capsys
 
 def test_a_server_that_needs_its_name_has_one_shape(capsys):
     assert main(["rehearse", "--service", "rabbitmq", "--shape", "one-service"]) == 2
-    assert "only with --shape service-per-node" in capsys.readouterr().err
+    assert "requires --shape service-per-node" in capsys.readouterr().err

@@ -22,7 +22,7 @@ def test_too_little_room_is_told_before_anything_is_started(
     disk_with(monkeypatch, NEEDED - 1)
     assert main(["rehearse"]) == 2
     said = capsys.readouterr().err
-    assert "511 MiB free, a stage needs 512: make room" in said
+    assert "(511 MiB free, 512 MiB required). Free up space" in said
     assert len(said.splitlines()) == 1
 
 
@@ -33,7 +33,7 @@ def test_what_a_full_disk_brings_about_names_the_disk(tmp_path: Path) -> None:
     except OSError as error:
         broken.__cause__ = error
     assert no_room(broken, tmp_path) == (
-        f"the disk that holds {tmp_path} is full: make room, then start again"
+        f"no disk space left in {tmp_path}. Free up space, then try again"
     )
 
 
@@ -41,6 +41,6 @@ def test_a_child_that_a_full_disk_ended_raises_no_error_of_the_disks(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     disk_with(monkeypatch, 4096)
-    assert "is full" in no_room(RuntimeError("ended with exit code 1"), tmp_path)
+    assert "no disk space left" in no_room(RuntimeError("ended with exit code 1"), tmp_path)
     disk_with(monkeypatch, NEEDED)
     assert no_room(RuntimeError("ended with exit code 1"), tmp_path) == ""

@@ -87,16 +87,18 @@ def a_description_of_what_runs(stage: Stage) -> None:
     said, todo = stage.run(0, "init", *which, *profile, "--config", target)
     advised = f"`quorumshift doctor --config {target} --region {REGION} --profile stage`"
     assert said.strip().endswith(advised)
-    assert todo.startswith("to do: adopt.service: quorumshift seems to deploy this service")
+    assert todo.startswith(
+        "to do: adopt.service: this service appears to be managed by quorumshift"
+    )
     assert todo.count("to do:") == 1
     page, _ = stage.run(0, "doctor", "--config", target)
     assert "FAIL " not in page
     new = ("--name", "sample", "--server", "etcd", "--engine", "rolling")
     _, why = stage.run(2, "init", *new, "--config", target)
-    assert "exists and is not overwritten" in why
+    assert "already exists and was not overwritten" in why
     elsewhere = str(stage.folder / "other.toml")
     _, why = stage.run(2, "init", "--from-service", "sample-cluster/nobody", "--config", elsewhere)
-    assert "there is no service nobody in the cluster sample-cluster" in why
+    assert "service nobody was not found in ECS cluster sample-cluster" in why
 
 
 def while_nothing_runs(stage: Stage) -> None:
@@ -107,10 +109,10 @@ def while_nothing_runs(stage: Stage) -> None:
     assert {check["state"] for check in checks["Raft"]["checks"]} == {"ok"}
     page, _ = stage.run(0, "status", *profile)
     assert "revision   sample:2," in page
-    assert "users      sample:2 serves all traffic: 3 healthy targets" in page
-    assert "deployment none is under way" in page
+    assert "users      sample:2 is serving all traffic (3 healthy targets)" in page
+    assert "deployment none in progress" in page
     assert "cluster    3 of 3 voters are healthy" in page
-    assert "nodes      3 tasks; 3 should vote, 3 do" in page
+    assert "nodes      3 tasks, 3 voting (target 3)" in page
     assert page.count("  locked until ") == 3  # every vote
     found = stage.json(0, "status")
     assert (found["cluster"]["decision"], found["deployment"]) == ("proceed", None)
@@ -118,11 +120,14 @@ def while_nothing_runs(stage: Stage) -> None:
     assert page.startswith("Healthy: 3 of 3 voters are healthy")
     assert stage.json(0, "verify")["busy"] == ""
     page, _ = stage.run(0, "recover", "--confirm", "sample", "--no-snapshot", *profile)
-    assert page == "3 of 3 voters answer, and they are a quorum.\n"
-    assert "not known as a snapshot" in stage.run(2, "recover", "--snapshot", "s3://a/b")[1]
+    assert page == "The cluster has a quorum: 3 of 3 voters responded.\n"
+    assert (
+        "was not found among this service's guard snapshots"
+        in stage.run(2, "recover", "--snapshot", "s3://a/b")[1]
+    )
     assert stage.json(0, "recover")["plan"]["decision"] == "nothing"
     page, _ = stage.run(0, "plan", *profile)
-    assert page.startswith("No deployment is under way, so this plan assumes 3 new tasks.")
+    assert page.startswith("No deployment is in progress, so this plan assumes 3 new tasks.")
     plan = stage.json(0, "plan", "--goal", "green")
     assert plan["plan"]["decision"] == "step"
     answer = stage.folder / "answer.json"
@@ -157,7 +162,10 @@ def users_that_are_led_to_nobody(stage: Stage) -> None:
     (now,) = balancer.describe_listeners(ListenerArns=[listener])["Listeners"]
     weights = now["DefaultActions"][0]["ForwardConfig"]["TargetGroups"]
     turned = [{**one, "Weight": 100 - one["Weight"]} for one in weights]
-    for groups, says in ((turned, "users      Nobody serves: "), (weights, "serves all traffic")):
+    for groups, says in (
+        (turned, "users      no traffic is being served: "),
+        (weights, "is serving all traffic"),
+    ):
         forward = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
         balancer.modify_listener(ListenerArn=listener, DefaultActions=[forward])
         page, _ = stage.run(0, "status")
@@ -172,21 +180,23 @@ def what_was_deployed(stage: Stage) -> None:
     name, arn = record["execution"], record["executionArn"]
     _, progress = stage.run(0, "watch", name, "--profile", "stage", "--region", REGION, "--debug")
     assert "votes       3 green" in progress
-    assert "hook        AfterAllowTraffic: pass. Without blue, 3 of 3 voters" in progress
+    assert (
+        "hook        AfterAllowTraffic: pass. Stopping blue would leave 3 of 3 voters" in progress
+    )
     document = stage.json(0, "watch", arn)
     assert document["ending"] == "deployed"
     assert len(document["checks"]) == 5
     _, progress = stage.run(0, "watch", name, "--web")
-    assert "the page, for this machine alone: http://127.0.0.1:" in progress
+    assert "live page (this machine only): http://127.0.0.1:" in progress
     a_report(stage, name)
     same = ("--image", "sample:v2", "--initiator", "rehearsal", "--execution-name", name)
     page, said = stage.run(0, "deploy", *same, "--yes", "--wait")
-    assert "was started before: arn:aws:states:" in said
+    assert "already started: arn:aws:states:" in said
     assert page.startswith("Deployed\n")
     page, _ = stage.run(0, "deploy", *same, "--yes", "--no-wait", "--web")
     assert page.startswith("Deployed\n")
     _, said = stage.run(2, "deploy", "--yes", "--execution-name", name)
-    assert "give another --execution-name" in said
+    assert "use a different --execution-name" in said
     through_botocore = StepFunctionsExecutions(
         Client(lambda: stage.client("stepfunctions")), ""
     ).history(arn)
@@ -223,9 +233,9 @@ def story_in(file: Path) -> dict[str, Any]:
 def what_is_refused(stage: Stage) -> None:
     before = stage.json(0, "history")
     for arguments, says in (
-        (("--task-definition", "sample:99"), "there is no revision"),
-        (("--image", "nowhere"), "image: 'nowhere' is not in the repository"),
-        (("--deployment-config", "Mine"), "CodeDeploy knows no configuration 'Mine'"),
+        (("--task-definition", "sample:99"), "revision 'sample:99' was not found"),
+        (("--image", "nowhere"), "image: 'nowhere' was not found in repository"),
+        (("--deployment-config", "Mine"), "CodeDeploy configuration 'Mine' was not found"),
         (("--wait-until", "approval"), "add --approval-at before-traffic"),
     ):
         page, said = stage.run(2, "deploy", "--yes", *arguments)
@@ -236,20 +246,25 @@ def what_is_refused(stage: Stage) -> None:
     assert "is in ALARM state (test)" in refused["preview"]["refusals"][0]
     with stage.on_a_terminal("no\n"):
         _, said = stage.run(4, "rollback")
-    assert "no alarm stops this deployment; in ALARM state now:" in said
-    assert "rollback this, though no alarm will stop it? [y/N] " in said
+    assert "ignores all alarms, so monitor it yourself. Currently in ALARM state:" in " ".join(
+        said.split()
+    )
+    assert "Start this rollback with all alarms ignored? [y/N] " in said
     ring(stage, "OK")
     for verb in ("deploy", "rollback"):
         other = ("--approval-at", "before-traffic", "--wait-until", "handover-approval")
-        assert "nobody is asked before the votes move" in stage.run(2, verb, "--yes", *other)[1]
+        assert (
+            "does not wait for approval before the votes move"
+            in stage.run(2, verb, "--yes", *other)[1]
+        )
     _, said = stage.run(2, "rollback", "--yes", "--no-approval", "--to", "sample:99")
-    assert "there is no revision" in said
+    assert "revision 'sample:99' was not found" in said
     assert stage.json(0, "history") == before
     source = ("--source", "somebody/else@0123456", "--description", "why")
     source = (*source, "--override-freeze", "a test", "--ignore-firing-alarms")
     where = ("--region", REGION, "--profile", "stage")
     page, said = stage.run(4, "deploy", *source, "--irreversible", "--yes", *where)
-    assert "CAUTION    this deployment cannot be undone" in said
+    assert "CAUTION    this deployment is irreversible" in said
     usual = ("--no-irreversible", "--no-approval")
     document = stage.json(4, "deploy", *source, *usual, "--yes", *where)
     assert document["ending"] == "refused"
@@ -267,10 +282,10 @@ def what_a_dry_run_shows(stage: Stage) -> None:
     dry = ("deploy", "--dry-run", "--timeout", "20m", "--task-definition", str(file))
     assert stage.json(0, *dry)["preview"]["changes"] == []
     _, said = stage.run(0, *dry, "--image", "v1", "--description", "Fix it\n\nWhy.")
-    assert f"account    123456789012 in {REGION}\nasked for  image v1 in" in said
+    assert f"account    123456789012 in {REGION}\nrequest    image v1 in" in said
     slow = ("--deployment-config", "CodeDeployDefault.ECSLinear10PercentEvery1Minutes")
     _, said = stage.run(0, "rollback", "--dry-run", *slow)
-    assert "the traffic takes 9 min to go back; --now moves" in said
+    assert "shifting traffic back takes 9 min; add --now" in said
     ecr.put_image_tag_mutability(repositoryName="sample", imageTagMutability="MUTABLE")
     old, new = (
         ecr.batch_get_image(repositoryName="sample", imageIds=[{"imageTag": tag}])["images"][0]
@@ -295,7 +310,7 @@ def the_account_is_asked(stage: Stage) -> None:
     elsewhere = ("--cluster", "other", "--subnets", "subnet-a,subnet-b", "--profile", "stage")
     with stage.on_a_terminal("no\n"):
         _, why = stage.run(4, "probe", "protects_draining", "--instance", "i-1", *elsewhere)
-    assert "nothing was made, because you said no" in why
+    assert "cancelled; nothing was created" in why
 
 
 def deployment_group(stage: Stage) -> dict[str, Any]:
@@ -330,20 +345,20 @@ def a_node_is_replaced(stage: Stage) -> None:
     name, address = leader["name"], leader["address"]
     with stage.on_a_terminal("no\n"):
         _, said = stage.run(4, "replace", name)
-    assert "the service wants 4 tasks, and the new one gets a vote" in said
-    assert "leadership moves, its vote is removed" in said
-    assert "nothing was changed, because you said no" in said
+    assert "raise the desired count to 4, and make the new task a voter" in " ".join(said.split())
+    assert "transfer leadership, remove the old node's vote" in said
+    assert "cancelled; nothing was changed" in said
     _, said = stage.run(2, "replace", name, "--yes")
-    assert f"give the address ({address})" in said
+    assert f"use the address instead ({address})" in said
     _, said = stage.run(2, "replace", "10.9.9.9", "--yes")
-    assert "there is no node '10.9.9.9'" in said
+    assert "node '10.9.9.9' not found" in said
     where = ("--region", REGION, "--profile", "stage", "--debug")
     begun = stage.json(0, "replace", address, "--yes", "--no-wait", *where)
     other = next(node["address"] for node in before if not node["leads"])
     _, said = stage.run(4, "replace", other, "--yes")
-    assert f"the task {begun['task']} is being replaced" in said
+    assert f"task {begun['task']} is already being replaced" in said
     page, said = stage.run(0, "replace", begun["task"], "--yes", "--wait")
-    assert page == "Replaced. The service wants 3 tasks, as before.\n"
+    assert page == "Replaced. The service's desired count is back to 3.\n"
     found = stage.client("ecs").describe_services(cluster="sample-cluster", services=["sample"])
     assert found["services"][0]["desiredCount"] == 3
     after = until(lambda: settled(stage))
@@ -376,24 +391,24 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     with stage.on_a_terminal("no\n"):
         _, said = stage.run(4, "rollback", *asked, "--no-wait")
     assert "to         sample:1" in said
-    assert re.search(r"green votes, in \d+ steps", said)
-    assert "no snapshot is saved before this deployment" in said
-    assert "rollback this, though no alarm will stop it? [y/N] " in said
-    assert "nothing was started, because you said no" in said
+    assert re.search(r"move the votes to green in \d+ steps", said)
+    assert "no snapshot will be saved before this deployment" in said
+    assert "Start this rollback with all alarms ignored? [y/N] " in said
+    assert "cancelled; nothing was started" in said
     with stage.on_a_terminal("y\n"):
         document = stage.json(0, "rollback", *asked, "--no-wait")
     assert (document["execution"], document["ending"]) == ("release-42", "running")
     assert document["request"]["ignoreAlarms"] is True
     assert document["request"]["skipSnapshot"] is True
     page, said = stage.run(0, "rollback", *asked, "--yes", "--wait-until", "Install")
-    assert "was started before" in said
-    assert "Install: reached. Follow the rest with: quorumshift watch release-42" in said
-    assert page.startswith("Under way\n")
+    assert "already started" in said
+    assert "Reached Install. To keep watching, run: quorumshift watch release-42" in said
+    assert page.startswith("In progress\n")
     _, said = stage.run(1, "watch", "--timeout", "1s")
-    assert "--timeout has passed after 1 s; the deployment goes on" in said
+    assert "timed out after 1 s (--timeout), but the deployment is still running" in said
     a_person_says(stage, "approve", "approved by ada: as green as it gets")
     page, _ = stage.run(0, "continue")
-    assert "was approved by ada: as green as it gets; users get the new version next" in page
+    assert "was approved by ada: as green as it gets; next, users get the new version" in page
     assert "was approved by ada: as green as it gets" in pressed(stage, "approve")
     found = until(lambda: traffic_shifts(stage), 60)
     deployment = found["deployment"]["id"]
@@ -402,8 +417,9 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     page, _ = stage.run(0, "stop", "release-42", "--no-wait", *why)
     assert f"deployment {deployment} is being stopped and rolled back" in page
     page, _ = stage.run(3, "stop", "release-42", "--wait", "--web", "--debug", "--comment", "again")
-    assert page.startswith("Rolled back (StoppedByRequest)\n")
-    assert "sample:2 serves" in " ".join(page.split()), "where a line ends depends on the stage"
+    title = " ".join(page.partition("\n  execution")[0].split())
+    assert re.fullmatch(r"Rolled back to revision sample:2\b.* \(StoppedByRequest\)", title)
+    assert "sample:2 is serving" in " ".join(page.split()), "where a line ends depends on the stage"
     document = stage.json(3, "watch")
     assert (document["error"], document["deployment"]) == ("StoppedByRequest", deployment)
     assert re.search(r"was stopped by eve \(.*\): still red", document["cause"])
@@ -411,10 +427,10 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     assert "stopped by eve" in " ".join(stage.run(0, "status")[0].split())
     document = stage.json(3, "rollback", *asked, "--yes", "--wait", "--debug")
     assert document["rollback"]
-    assert "stopped before" in stage.json(0, "stop")["text"]
+    assert "was already stopped" in stage.json(0, "stop")["text"]
     again = (*asked, "--yes", "--web")
     _, said = stage.run(3, "rollback", *again, "--region", REGION, "--profile", "stage")
-    assert "was started before" in said
+    assert "already started" in said
     with stage.on_a_terminal("no\n"):
         _, said = stage.run(4, "rollback")
     assert "note       this image was rolled back when it was deployed on " in said
@@ -428,27 +444,27 @@ def while_traffic_shifts(stage: Stage, deployment: str, found: dict[str, Any]) -
     assert re.search(f"deployment {deployment} at (Before)?AllowTraffic", page), page
     assert "execution  release-42 at " in page
     page, _ = stage.run(0, "plan")
-    assert f"of      deployment {deployment}" in page
+    assert f"for     deployment {deployment}" in page
     assert "assumes" not in page, "green has tasks of its own"
     assert stage.json(0, "plan", f"--deployment={deployment}")["deployment"] == deployment
     assert stage.json(0, "verify")["busy"] == deployment
     page, _ = stage.run(0, "doctor", "--all", "--output", "text")
-    assert f"{deployment} is running" in page
+    assert f"{deployment} is in progress" in page
     _, said = stage.run(4, "replace", found["nodes"][0]["address"], "--yes")
-    assert f"deployment {deployment} is under way and replaces every node" in said
+    assert f"deployment {deployment} is in progress and will replace every node" in said
     _, said = stage.run(4, "deploy", "--yes", "--debug")
-    assert f"nothing was started: deployment {deployment} is under way" in said
+    assert f"deployment not started: deployment {deployment} is in progress" in said
     assert "stop it (quorumshift stop)" in said, "whoever wants to go back needs no more"
 
 
 def a_person_says(stage: Stage, verb: str, reason: str) -> None:
     """Once the deployment waits for it."""
     assert stage.json(0, "watch", "--wait-until", "approval")["ending"] == "running"
-    assert "approval   the deployment waits for" in stage.run(0, "status")[0]
+    assert "approval   waiting for `quorumshift approve`" in stage.run(0, "status")[0]
     deployment = stage.json(0, "status")["deployment"]
     assert deployment["traffic"] in (None, {"blue": 100.0, "green": 0.0})
     _, said = stage.run(4, verb, "d-NONE")
-    assert f"{deployment['id']} is under way, not d-NONE" in said
+    assert f"the deployment in progress is {deployment['id']}, not d-NONE" in said
     who, comment = reason.split(" by ")[1].split(": ")
     where = ("--region", REGION, "--profile", "stage", "--debug")
     advised = answers_to(deployment["id"], PAUSES["before-traffic"], "", "")[verb == "reject"]
@@ -485,8 +501,8 @@ def a_deployment_that_another_replaces(stage: Stage) -> None:
         _, said = stage.run(
             0, *asked, "good-morning", "--replace", "--initiator", "ada", "--no-wait"
         )
-    assert f"stops      deployment {other} (bad-night): it is stopped and rolled back first" in said
-    assert "deploy this and stop the one under way? [y/N] " in said
+    assert f"stops      deployment {other} (bad-night): will be stopped and rolled back" in said
+    assert "Stop the current deployment and start this deployment? [y/N] " in said
     document = stage.json(3, "watch", "bad-night")
     assert (document["error"], document["deployment"]) == ("StoppedForAnother", other)
     assert "the execution good-morning of ada deploys task definition current" in document["cause"]
@@ -503,7 +519,7 @@ def a_deployment_that_is_rejected(stage: Stage) -> None:
     assert document["error"] == "Rejected"
     assert "the deployment was rejected by bob: the menu is empty" in document["cause"]
     _, said = stage.run(4, "approve")
-    assert "no deployment is under way" in said
+    assert "no deployment is in progress" in said
     # What a deployment leaves for a while is told, too: an alarm, or targets that drain.
     until(lambda: found_by_doctor(stage) <= SUCCESSORS_ZONE)
 
@@ -550,32 +566,39 @@ def when_the_cluster_is_not_well(stage: Stage) -> None:
     asks = {"desired_count = 3": "desired_count = 5", "[raft]": "[raft]\ntolerance = 2"}
     stricter = ("--config", str(quick(ETCD, stage.folder, asks)))
     page, _ = stage.run(4, "verify", *stricter)
-    assert page.startswith("Not healthy: All 3 voters are healthy: tolerance is 1, the policy")
+    assert page.startswith("Not healthy: All 3 voters are healthy, but the cluster can tolerate 1")
     _, said = stage.run(4, "deploy", "--yes", *stricter)
-    assert "nothing was started: All 3 voters are healthy: tolerance is 1" in said
+    assert (
+        "deployment not started: All 3 voters are healthy, but the cluster can tolerate 1" in said
+    )
     page, _ = stage.run(0, "status", *stricter)
-    assert "tolerance is 1, the policy requires 2" in page
+    assert "can tolerate 1 failure (raft.tolerance is 2)" in " ".join(page.split())
     page, _ = stage.run(4, "doctor", *stricter)
-    assert "FAIL health: All 3 voters are healthy: tolerance is 1" in page
+    assert "FAIL health: All 3 voters are healthy, but the cluster can tolerate 1" in page
     always = '[deployment]\nfreeze = ["Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00"]'
     frozen = ("--config", str(quick(ETCD, stage.folder, {"[deployment]": always})))
     _, said = stage.run(4, "deploy", "--yes", *frozen)
-    assert "nothing was started: nothing new is deployed until " in said
+    assert "deployment not started: deployments are frozen until " in said
 
 
 def what_is_not_deployed(stage: Stage) -> None:
     _, said = stage.run(1, "plan", "--deployment", "d-NONE")
-    assert "the function sample-observe failed: MissingResource: CodeDeploy knows no" in said
+    assert (
+        "sample-observe failed with MissingResource: CodeDeploy deployment d-NONE was not" in said
+    )
     assert "/aws/lambda/sample-observe" in said
     stage.client("lambda").delete_function(FunctionName="sample-observe")
     page, _ = stage.run(1, "status")
-    assert "cluster    unknown: the service" in page
+    assert "cluster    unknown: service sample is not deployed" in page
     _, said = stage.run(1, "plan")
-    assert "the service sample is not deployed here (Invoke: ResourceNotFound" in said
+    assert (
+        "service sample is not deployed in this account and region (Invoke: ResourceNotFound"
+        in said
+    )
     other = quick(ETCD, stage.folder, {'name = "sample"': 'name = "unheard-of"'})
     for verb in ("plan", "status", "verify", "watch", "stop", "history"):
         _, said = stage.run(1, verb, "--config", str(other))
-        assert "the service unheard-of is not deployed here" in said
+        assert "service unheard-of is not deployed in this account" in said
         assert len(said.splitlines()) == 1 or verb == "verify"
 
 

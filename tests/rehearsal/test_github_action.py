@@ -100,12 +100,12 @@ def test_it_ends_as_the_execution_ended(
     assert runner.run(machine(states(fail(), name))) == code
     assert runner.outputs["ending"] == ending
     assert "::an alarm rang\n" in runner.told
-    assert "To try again, start a new run" in runner.summary
+    assert "To try again, start a new workflow run" in runner.summary
 
 
 def test_without_anything_to_deploy_the_run_gets_a_warning(runner, good):
     assert runner.run(good, image="") == 0
-    assert "::warning title=Nothing new is deployed::" in runner.told
+    assert "::warning title=Redeploying the current revision::" in runner.told
 
 
 def test_a_file_is_registered_once_and_a_commit_message_is_a_description(runner, world, good):
@@ -124,7 +124,7 @@ def test_a_file_is_registered_once_and_a_commit_message_is_a_description(runner,
 
 def test_a_refusal_has_its_own_code(runner: Runner, machine: Machines) -> None:
     assert runner.run(machine({"Failed": fail("2 of 3 voters are healthy")})) == 4
-    assert "(AlarmActive; nothing was touched)::2 of 3 voters" in runner.told
+    assert "(AlarmActive; nothing was changed)::2 of 3 voters" in runner.told
 
 
 def test_a_re_run_deploys_nothing_and_reports_the_same(
@@ -133,7 +133,7 @@ def test_a_re_run_deploys_nothing_and_reports_the_same(
     arn = machine(states(fail(), "RolledBack"))
     assert runner.run(arn, image="v2") == 3
     assert attempt(runner, 2).run(arn, image="v2") == 3
-    assert "A re-run deploys nothing" in runner.told
+    assert "Instead of deploying again" in runner.told
     assert len(executions(world, arn)) == 1
 
 
@@ -183,7 +183,7 @@ def test_another_request_under_the_same_name_is_not_taken_for_the_same(
 ) -> None:
     assert runner.run(good, image="v2") == 0
     assert runner.run(good, image="v3") == 2
-    assert "was asked for something else" in runner.told
+    assert "with different input" in runner.told
     assert Runner(runner.folder, world, job="another").run(good, image="v3") == 0
     assert len(executions(world, good)) == 2
 
@@ -202,7 +202,7 @@ def test_cancelling_stops_the_waiting_alone_and_says_how_to_stop_the_rest(
     (execution,) = executions(world, arn)
     assert execution["status"] == "RUNNING"
     for where in (runner.told, runner.summary):
-        assert "The deployment goes on." in where
+        assert "The deployment is still running." in where
         assert f"quorumshift stop {execution['name']}" in where
     world.client("stepfunctions").stop_execution(executionArn=execution["executionArn"])
 
@@ -219,7 +219,7 @@ def test_an_execution_that_somebody_stops_is_told_as_such(
     )
     assert step.wait(60) == 1
     assert runner.outputs["ending"] == "stopped"
-    assert "(it did not see how its deployment ended%3A look at the deployment)::e" in runner.told
+    assert "(the deployment's result is unknown%2C so check its status)::e" in runner.told
 
 
 def test_an_execution_that_cannot_be_seen_any_more_is_left_with_a_word(
@@ -230,7 +230,7 @@ def test_an_execution_that_cannot_be_seen_any_more_is_left_with_a_word(
     until(lambda: "d-ABC created" in runner.told)
     world.client("stepfunctions").delete_state_machine(stateMachineArn=arn)
     assert step.wait(100) == 1
-    assert "::error title=No longer followed::" in runner.told
+    assert "::error title=Stopped following the deployment::" in runner.told
     assert "DoesNotExist" in runner.told
     assert "quorumshift stop github-4711-deploy" in runner.summary
 
@@ -262,10 +262,10 @@ def test_what_the_execution_says_is_no_command_to_the_runner(
 @pytest.mark.parametrize(
     ("inputs", "says"),
     [
-        ({"state-machine": "deploy"}, "'deploy' is not the ARN of a state machine"),
-        ({"task-definition": "none.json"}, "none.json: there is no such file"),
-        ({"source": "main"}, "write owner/name@<commit>"),
-        ({"irreversible": "yes"}, "write true or false"),
+        ({"state-machine": "deploy"}, "'deploy' is not a state machine ARN"),
+        ({"task-definition": "none.json"}, "none.json: no such file"),
+        ({"source": "main"}, "use owner/name@<commit>"),
+        ({"irreversible": "yes"}, "use true or false"),
     ],
 )
 def test_an_input_that_cannot_be_meant_is_bad_usage(
@@ -277,9 +277,9 @@ def test_an_input_that_cannot_be_meant_is_bad_usage(
 
 def test_what_cannot_be_started_is_not_said_to_go_on(runner: Runner, good: str) -> None:
     assert runner.run(f"{good}-not") == 1
-    assert "::error title=Not started::" in runner.told
+    assert "::error title=Deployment not started::" in runner.told
     assert "StateMachineDoesNotExist" in runner.told
-    assert "goes on" not in runner.told
+    assert "is still running" not in runner.told
 
 
 def test_nothing_of_the_jobs_own_checkout_is_imported(runner: Runner, good: str) -> None:

@@ -108,7 +108,7 @@ def test_only_checks_that_can_be_asked_on_this_machine_are_asked(tmp_path: Path)
     found = load(described, asked.overrides).checks
     assert [check.name for check in found] == ["prices", "data"]
     assert found[0].function == "prices"
-    assert asked.left_out.startswith("left out of [[checks]]: smoke, cart. ")
+    assert asked.left_out.startswith("skipping [[checks]] that can't run locally: smoke, cart. ")
     assert options(ETCD).left_out == ""
     apart = 'health_path = "/health"\nhealth_port = 3001'
     described.write_text(described.read_text().replace('health_path = "/health"', apart, 1))

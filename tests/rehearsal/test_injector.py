@@ -49,7 +49,7 @@ def test_a_moment_that_never_came_is_an_error_that_tells_what_did(
     world: World, injector: FaultInjector
 ) -> None:
     moved = [{"deployment": "d-1", "green": share, "blue": 100 - share} for share in (30, 40)]
-    with pytest.raises(NeverCame, match=r"stop@35%: its moment never came.*came: 30%, 40%\)"):
+    with pytest.raises(NeverCame, match=r"stop@35% fault was not injected.*reached: 30%, 40%\)"):
         play(world, injector, "stop@35%", *moved)
     assert not injector.failed
 
@@ -73,7 +73,9 @@ def test_a_hook_that_cannot_be_killed_is_no_rehearsal(
 ) -> None:
     monkeypatch.setattr("quorumshift_rehearsal.faults.dead_hooks.BEGIN_SECONDS", 0.1)
     asked = {"deployment": "d-1", "event": "BeforeAllowTraffic", "status": "InProgress"}
-    with pytest.raises(RuntimeError, match=r"hook-killed: .*sample-before-allow-traffic asked AWS"):
+    with pytest.raises(
+        RuntimeError, match=r"hook-killed: .*sample-before-allow-traffic made no AWS API call"
+    ):
         play(world, injector, "hook-killed", asked)
 
 
@@ -162,7 +164,7 @@ def test_a_step_without_its_moment_is_told(injector: FaultInjector, aws: Embedde
         with injector.during(parse_fault("lost-reply@promote-9")):
             aws.lambdas._around["sample-act"](act(StepKind.ADMIT, "a"), lambda: DONE)
 
-    with pytest.raises(NeverCame, match="what came: admit-1"):
+    with pytest.raises(NeverCame, match="reached: admit-1"):
         play_steps()
 
 

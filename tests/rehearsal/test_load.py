@@ -219,7 +219,7 @@ def test_what_cannot_be_read_back_is_unreadable_and_not_lost(
     setattr(handler, "do_GET", only_the_first_page)  # noqa: B010 # else it is taken for an override
     result = load.finish(quorum=False)
     assert (result.lost, result.unreadable) == (1, result.acknowledged - 11)
-    with pytest.raises(ReporterFailed, match="cannot be read back"):
+    with pytest.raises(ReporterFailed, match="could not read back"):
         load.finish()
     assert "503" in (world.directory / "load.log").read_text()
 
@@ -258,17 +258,17 @@ def test_a_load_that_died_is_an_error_with_its_log(
         try:
             load.snapshot()
         except ReporterFailed as error:
-            return "ended with exit code -9" in str(error)
+            return "exited with code -9" in str(error)
         return False
 
     until(dead)
-    with pytest.raises(ReporterFailed, match="exit code -9"):
+    with pytest.raises(ReporterFailed, match="exited with code -9"):
         load.finish()
 
 
 def test_nobody_answers_is_said_at_the_start(world: World) -> None:
     load = Load(world, f"http://{world.block.balancer}:1", 100)
-    with pytest.raises(ReporterFailed, match="is the service up"):
+    with pytest.raises(ReporterFailed, match="check that the service is running"):
         load.start()
 
 

@@ -21,7 +21,7 @@ from tests.report.test_side_by_side import GOOD
         ({"quorum": Quorum(0.4, False)}, "seconds without a quorum: 0.4"),
         ({"overwrites": Overwrites(9, stale_reads=2)}, "stale reads: 2"),
         ({"overwrites": Overwrites(9, lost_updates=1)}, "lost updates: 1"),
-        ({"grpc": GrpcClient(9, 0, 0, 4, True)}, "watch missed: 4"),
+        ({"grpc": GrpcClient(9, 0, 0, 4, True)}, "watch events missed: 4"),
         ({"grpc": GrpcClient(9, 0, 0, 0, False)}, "expired: 1"),
     ],
 )

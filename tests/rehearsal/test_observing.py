@@ -125,7 +125,7 @@ class Team:
         print(f"{message}{counted.acknowledged} writes, {counted.failed} failed, outage {outage} s")
         assert self.tasks().isdisjoint(tasks)
         assert counted.acknowledged > 100
-        return message, counted, outage
+        return " ".join(message.split()), counted, outage
 
 
 def play(team):
@@ -133,14 +133,14 @@ def play(team):
     assert NOT_GUARDED in team.run("list")
     message, counted, outage = team.deploy_all_at_once("observed a deployment")
     assert NOT_GUARDED in message
-    assert "3 of 3 nodes were down together" in message
-    assert "A guard would have waited before node-" in message
+    assert "3 of 3 nodes were down at the same time" in message
+    assert re.search("An active guard would have waited for [^;]+ before replacing node-", message)
     assert 0 < int(re.search(r"NO QUORUM for at least (\d+) s", message)[1]) <= outage + 1
     assert counted.failed
     assert team.calls_that_change_ecs() == []
 
     def cannot_go_back():
-        assert "cannot go back to observing" in team.install(observes=True, code=4)
+        assert "Cannot switch to observe-only mode" in team.install(observes=True, code=4)
 
     team.switch(observes=False)
     _, counted, outage = team.deploy_all_at_once(": deployed", cannot_go_back)

@@ -53,10 +53,10 @@ def test_a_bad_version_is_caught_when_a_tenth_of_the_users_has_it(tmp_path: Path
     given = ("--config", str(described), "--function", f"orders-smoke={smoke}")
     code, result = rehearse("--fault", "slow-green", *given)
     assert (code, result["outcome"]) == (3, "RolledBack"), result
-    why = 'your check "waiting time" failed with 10 % of the traffic on green: a user of version 2'
+    why = 'your check "waiting time" failed with 10% of traffic on green: a user of version 2'
     assert result["cause"].startswith(why)
     hooks = {hook["name"]: hook for hook in result["hooks"]}
-    asked = "Your own checks passed: data, waiting time."
+    asked = "Your checks passed: data, waiting time."
     assert hooks["AfterAllowTestTraffic"]["reason"].endswith(asked)
     assert hooks["AllowTraffic"]["reason"].startswith(why)
     assert (result["versionServed"], result["requests"]["failed"]) == ("1", 0)
@@ -71,6 +71,7 @@ def test_its_metrics_give_it_away_too(tmp_path: Path) -> None:
     described.write_text(described.read_text(encoding="utf-8") + block.text, encoding="utf-8")
     given = ("--config", str(described), "--engine", "ecs", "--strategy", "canary:10%/120m")
     code, result = rehearse("--fault", "slow-green", "--rate", "50", *given)
-    why = 'your check "response time" failed with 10 % of the traffic on green: not true for 2 min'
+    why = 'your check "response time" failed with 10% of traffic on green: '
+    why += "the condition was false for 2 min"
     assert result["cause"].startswith(why), result
     assert (code, result["versionServed"], result["requests"]["failed"]) == (3, "1", 0)

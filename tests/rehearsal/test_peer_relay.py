@@ -72,7 +72,7 @@ def test_a_partitioned_leader_steps_down_and_follows_another_when_mended(relayed
 def test_a_node_without_a_relay_cannot_be_cut_off(tmp_path: Path) -> None:
     with running(tmp_path, size=1) as fleet:
         (address,) = fleet.tasks
-        with pytest.raises(CannotCut, match=f"{address} has no relay"):
+        with pytest.raises(CannotCut, match=f"{address}, which has no relay"):
             PeerCuts(fleet.world).cut(address)
 
 
@@ -100,7 +100,7 @@ def test_a_slow_learner_joins_and_is_never_fit_to_vote(relayed: Fleet) -> None:
     green = relayed.start(version="2", behaviour="slow-learner")
     until(lambda: sees_leader(green))
     raft_id = change(via, "add", peerURLs=[f"http://{green}:2380"], isLearner=True)["member"]["ID"]
-    until(lambda: "etcd starts" in relayed.log(green).read_text())
+    until(lambda: "starting etcd with members" in relayed.log(green).read_text())
     peer = f"{int(raft_id):x}"
     until(lambda: metric(via, "etcd_network_active_peers").get(peer))  # it gets the log from now on
     for turn in range(1, 6):
@@ -109,7 +109,7 @@ def test_a_slow_learner_joins_and_is_never_fit_to_vote(relayed: Fleet) -> None:
         assert not ask(lambda gateway: answers(gateway, green))
     assert sees_leader(green)  # its front forwards all the while
     change(via, "remove", ID=raft_id)
-    until(lambda: "our member was removed" in relayed.log(green).read_text())
+    until(lambda: "this member was removed" in relayed.log(green).read_text())
 
 
 def write(address: str, first: int, count: int) -> None:

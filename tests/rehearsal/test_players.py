@@ -116,7 +116,7 @@ def test_a_broken_connection_is_a_gap(world: World, arcade: Arcade) -> None:
     assert (result.told, result.broken, result.connected) == (0, 6, 6)
     assert 0 < result.longest_gap_seconds <= round(took, 3)
     assert arcade.handshakes == 2 * 6, "each came back with its first try"
-    assert whys(result) == {"connection: closed with no word": 6}
+    assert whys(result) == {"connection: closed with no message": 6}
     assert result.errors[0].at > 1.5
 
 
@@ -140,7 +140,7 @@ def test_a_connection_that_does_not_answer_is_given_up(world: World, arcade: Arc
     until(lambda: players.snapshot().broken)
     result = players.finish()
     check_exactly_once(arcade, result)
-    assert whys(result) == {"connection: no answer within 2 s": 1}
+    assert whys(result) == {"connection: no response within 2 s": 1}
     assert (result.broken, result.resent) == (1, 1)
 
 
@@ -164,6 +164,9 @@ def test_what_cannot_be_read_back_is_unreadable_and_not_lost(world: World) -> No
     assert (result.lost, result.unreadable) == (0, result.acknowledged)
     assert result.acknowledged >= 10
     assert result.connected == 0
-    with pytest.raises(ReporterFailed, match="cannot be read back"):
+    with pytest.raises(ReporterFailed, match="could not read back"):
         players.finish()
-    assert "cannot be read back from the start" in (world.directory / "players.log").read_text()
+    assert (
+        "could not read back the keys from the start"
+        in (world.directory / "players.log").read_text()
+    )

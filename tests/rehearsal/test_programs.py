@@ -53,9 +53,9 @@ def test_the_files_of_init_run_as_they_are_configured(started):
 @pytest.mark.parametrize(
     ("file", "fault", "says"),
     [
-        (None, "slow-green", "--fault slow-green needs a program that misbehaves"),
-        (ETCD.configuration, None, "the sample etcd, and nothing of yours"),
-        (OWN_SUPERVISOR, None, "To run your own program, give --command"),
+        (None, "slow-green", "--fault slow-green works only with the sample services"),
+        (ETCD.configuration, None, "the etcd sample, not your own code"),
+        (OWN_SUPERVISOR, None, "To run your own program, use --command"),
     ],
 )
 def test_a_stand_in_says_so_and_gets_its_peers_from_the_template(started, file, fault, says):
@@ -87,7 +87,7 @@ def test_a_dockerfile_is_read_as_people_write_it(tmp_path):
 
 def test_a_file_that_the_dockerfile_copies_must_be_there(started):
     started.with_name(starter.LAUNCHER).unlink()
-    with pytest.raises(CannotStart, match=r"Dockerfile:7: COPY: there is no file .*launcher\.pyz"):
+    with pytest.raises(CannotStart, match=r"Dockerfile:7: COPY: .*launcher\.pyz is missing"):
         options(started).program  # noqa: B018 # it raises
 
 
@@ -95,8 +95,8 @@ def test_a_file_that_the_dockerfile_copies_must_be_there(started):
     ("prints", "version", "origin"),
     [
         ("echo etcd Version: 3.5.30", "3.5.30", "from /"),
-        ("echo etcd Version: 3.4.23", "3.5.1", "is 3.4.23, too old"),
-        ("exit 132", "3.5.1", "does not print its version"),
+        ("echo etcd Version: 3.4.23", "3.5.1", "is version 3.4.23, which is too old"),
+        ("exit 132", "3.5.1", "did not report its version"),
     ],
 )
 def test_the_etcd_on_the_path_is_taken_if_it_is_new_enough(
@@ -113,10 +113,10 @@ def test_the_etcd_on_the_path_is_taken_if_it_is_new_enough(
 @pytest.mark.parametrize(
     ("command", "fault", "says"),
     [
-        ("./missing", None, "missing is not found"),
-        ("node.sh", None, r"write \./node\.sh"),
+        ("./missing", None, "missing was not found"),
+        ("node.sh", None, r"did you mean \./node\.sh"),
         ("./plain", None, "plain is not executable"),
-        ("./node.sh", "slow-green", "works with the samples only"),
+        ("./node.sh", "slow-green", "works only with the sample services"),
     ],
 )
 def test_a_command_that_cannot_be_rehearsed(tmp_path, monkeypatch, command, fault, says):

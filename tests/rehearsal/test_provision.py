@@ -124,7 +124,12 @@ def test_the_doctor_names_what_was_spoilt(came_up: dict[str, Any]) -> None:
         "deployment/functions of the hooks",
         "roles/deployment role",
     }
-    assert "set it to /health on 8080" in told["traffic/health check of sample-blue"]
-    assert "none on port 9090; the listeners are on 8080" in told["traffic/test listener"]
-    assert "no sample-after-install" in told["deployment/functions of the hooks"]
-    assert "let codedeploy.amazonaws.com assume it" in told["roles/deployment role"]
+    assert (
+        "set the health check to /health on port 8080"
+        in told["traffic/health check of sample-blue"]
+    )
+    assert "no listener on port 9090; found listeners on 8080" in told["traffic/test listener"]
+    assert "not found: sample-after-install" in told["deployment/functions of the hooks"]
+    assert (
+        "add codedeploy.amazonaws.com to the role's trust policy" in told["roles/deployment role"]
+    )

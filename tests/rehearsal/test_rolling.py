@@ -21,7 +21,7 @@ pytestmark = pytest.mark.extended
 
 ROLLING = ["--engine", "rolling", "--service", "etcd", "--rate", "20"]
 PER_NODE, OUTSIDE = "--shape service-per-node", "--deployed-by outside"
-CRASHES = "twice during its bake|after it had got its vote|new tasks stopped"
+CRASHES = "twice during the bake|after it became a voter|new tasks stopped"
 """The launcher restarts etcd a few times before its task stops. A poll may see either first."""
 
 
@@ -42,8 +42,8 @@ def rehearse(arguments):
         (f"{PER_NODE} {OUTSIDE} --fault bad-image", 1, "1", "held"),
         (f"{OUTSIDE} --fault stop", 3, "1", "stopped"),
         ("--fault late-crash", 3, "1", CRASHES),
-        (f"{PER_NODE} --fault hang", 3, "1", "was unhealthy|new tasks stopped"),
-        (f"{PER_NODE} --fault twins", 1, "1", "twin"),
+        (f"{PER_NODE} --fault hang", 3, "1", "(was|became) unhealthy|new tasks stopped"),
+        (f"{PER_NODE} --fault twins", 1, "1", "a second task with the same member ID"),
         ("--fault alarm", 3, "1", "sample-errors"),
     ],
 )
@@ -84,7 +84,7 @@ def test_the_printed_steps_bring_back_the_daily_snapshot_after_all_volumes_are_l
     ran = subprocess.run(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
     print(ran.stderr)
     assert ran.returncode == 0, ran.stderr[-6000:]
-    assert ran.stderr.index("the guard works again") > ran.stderr.rindex("there is a quorum again")
+    assert ran.stderr.index("the guard works again") > ran.stderr.rindex("quorum restored")
     assert " ERROR " not in ran.stderr, ran.stderr[-6000:]
 
 
@@ -141,21 +141,21 @@ def test_aws_stops_all_nodes_at_once_only_without_the_guard(scenario):
         ("--fault hook-crash", "--fault hook-crash does not apply to a rolling deployment"),
         (
             f"{PER_NODE} --fault scale-out",
-            "does not apply to a rolling deployment of one service for",
+            "does not apply to a rolling deployment with one service per",
         ),
-        ("--fault twins", "does not apply to a rolling deployment of one service;"),
-        ("--fault late-crash --engine ecs", "use --engine rolling"),
-        ("--fault hang --start schedule", "needs a version 2"),
-        ("--fault stop@30%", "has the moments before, during, release-1"),
-        ("--between replace", "of --between only retirement-of-all and draining"),
-        ("--ec2 host", "needs --shape service-per-node"),
-        ("--ec2 awsvpc --between retirement-of-all", "only tasks on Fargate"),
-        ("--engine ecs --between draining", "need --engine rolling"),
-        ("--service snaketron", "has no sample snaketron"),
-        (f"{PER_NODE} --service http", "has no sample http"),
-        (f"{PER_NODE} --engine ecs", "need --engine rolling"),
-        (f"{OUTSIDE} --engine ecs --baseline", "need --engine rolling"),
-        (f"{OUTSIDE} --build", "leave --between, --build and --start out"),
+        ("--fault twins", "does not apply to a rolling deployment with one service;"),
+        ("--fault late-crash --engine ecs", "requires --engine rolling"),
+        ("--fault hang --start schedule", "can't be combined with --start schedule"),
+        ("--fault stop@30%", "the timing must be before, during, release-1"),
+        ("--between replace", "only --between scenarios are retirement-of-all and draining"),
+        ("--ec2 host", "requires --shape service-per-node"),
+        ("--ec2 awsvpc --between retirement-of-all", "applies only to Fargate"),
+        ("--engine ecs --between draining", "require --engine rolling"),
+        ("--service snaketron", "the snaketron sample doesn't support"),
+        (f"{PER_NODE} --service http", "the http sample doesn't support"),
+        (f"{PER_NODE} --engine ecs", "require --engine rolling"),
+        (f"{OUTSIDE} --engine ecs --baseline", "require --engine rolling"),
+        (f"{OUTSIDE} --build", "can't be combined with --between, --build or --start"),
     ],
 )
 def test_what_does_not_apply_is_refused_by_name(arguments, said, capsys):

@@ -75,12 +75,14 @@ def somebody_deploys_and_is_held(stage: Stage, revision: int) -> None:
 def while_nothing_runs(stage: Stage) -> None:
     assert versions(stage) == {"2"}
     page, _ = stage.run(0, "status")
-    assert "deployment none is under way" in page
+    assert "deployment none in progress" in page
     assert stage.run(0, "verify")[0].startswith("Healthy")
     leader = next(one["address"] for one in nodes(stage) if one["leads"])
     order = [one["address"] for one in stage.json(0, "plan")["order"]]
     assert leader in order[1:]  # the first new node takes the leadership over, for its bake
-    assert "tolerance never below" in stage.run(0, "deploy", "--dry-run", "--every-node")[1]
+    assert "minimum fault tolerance" in " ".join(
+        stage.run(0, "deploy", "--dry-run", "--every-node")[1].split()
+    )
     assert stage.json(0, "watch")["nodeByNode"]["replaced"] == 3
     stage.run(0, "report", "-o", str(stage.folder / "page.html"))
     assert "no deployment is held" in stage.run(4, "resume", "--yes")[1]
@@ -94,8 +96,8 @@ def while_nothing_runs(stage: Stage) -> None:
 
 def a_held_deployment_is_stopped(stage: Stage) -> None:
     somebody_deploys_and_is_held(stage, 1)
-    assert "`quorumshift resume` to go on" in " ".join(stage.run(0, "status")[0].split())
-    assert "ECS would stop its old voters" in " ".join(
+    assert "`quorumshift resume` to continue" in " ".join(stage.run(0, "status")[0].split())
+    assert "ECS would stop the old voters" in " ".join(
         stage.run(4, "uninstall", "--yes")[0].split()
     )
     assert stage.run(3, "stop")[0].startswith("Restored")
@@ -116,7 +118,7 @@ def a_held_deployment_is_resumed(stage: Stage) -> None:
 
 def a_rollback_is_approved(stage: Stage) -> None:
     stage.run(0, "rollback", "--yes", "--no-bake", "--approval", "--wait-until", "approval")
-    assert "the first node is replaced next" in stage.run(0, "approve")[0]
+    assert "next, the first node is replaced" in stage.run(0, "approve")[0]
     assert stage.json(0, "watch")["request"]["skipBake"]
     assert versions(stage) == {"2"}
 
@@ -139,7 +141,7 @@ def the_action_deploys(stage: Stage) -> None:
     with runner.start(machine, **{"task-definition": "current"}) as step:
         assert step.wait(SECONDS) == 0, runner.told
     assert runner.outputs["ending"] == "deployed"
-    assert "The cluster can spare it" in runner.told or "It is no member" in runner.told
+    assert "can be replaced safely" in runner.told or "is not a cluster member" in runner.told
     assert len(re.findall(r"\| (?:sample-\d/)?[0-9a-f]{6,} \| pass \|", runner.summary)) == 3
 
 
@@ -155,22 +157,22 @@ def the_operator_overrules(stage: Stage) -> None:
     where = ("--region", REGION, "--profile", "stage", "--debug")
     why = ("--reason", "it hangs (again)", "--initiator", "ada")
     with stage.on_a_terminal("no\n"):
-        assert "The others are no quorum" in stage.run(4, "unlock", "--all")[1]
+        assert "Too few nodes remain for a quorum" in stage.run(4, "unlock", "--all")[1]
     node = nodes(stage)[0]
     done = stage.json(0, "unlock", node["stableName"], "--for", "2h", "--yes", *why, *where)
     assert done["released"] == [node["task"]]
     free = [task_id(task) for task, is_locked in protected(stage).items() if not is_locked]
     assert free == [task_id(node["task"])]
     first = " ".join(stage.run(0, "status")[0].partition("\nquorum")[0].split())
-    assert re.fullmatch(r"unlocked ada has unlocked \S+ until .* UTC: it hangs \(again\)\.", first)
+    assert re.fullmatch(r"unlocked ada unlocked \S+ until .* UTC: it hangs \(again\)\.", first)
     stage.run(0, "resume")
     assert len(nodes(stage)) == 3
 
     stage.run(0, "deploy", "--yes", "--no-wait")
     until(lambda: (stage.json(0, "status")["execution"] or {}).get("deployment"), SECONDS)
     stage.json(0, "pause", *why, *where)
-    assert "Without the rule baking" in stage.run(0, "resume", "--skip", "baking", "--yes")[1]
-    until(lambda: "paused: ada" in stage.run(0, "status")[0], SECONDS)
+    assert "If you skip the baking rule" in stage.run(0, "resume", "--skip", "baking", "--yes")[1]
+    until(lambda: "paused: Paused by ada" in stage.run(0, "status")[0], SECONDS)
     stage.run(0, "resume")
     assert stage.json(0, "watch")["ending"] == "deployed"
     logged = {
@@ -202,7 +204,7 @@ def no_file_is_needed_on_call(stage: Stage) -> None:
     assert [one["task"] for one in by_name] == [one["task"] for one in voters]
     assert stage.run(0, "status")[1] == "", "the file is what is installed"
     for verb, *rest in map(str.split, BY_NAME):
-        assert "there is no guard 'nobody'" in stage.run(2, verb, "--guard", "nobody", *rest)[1]
+        assert "guard 'nobody' not found" in stage.run(2, verb, "--guard", "nobody", *rest)[1]
 
 
 def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
@@ -224,18 +226,20 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     with stage.on_a_terminal("no\n"):
         assert "Lambda::Function" in stage.run(4, "uninstall")[1]
     assert protected(stage) == dict.fromkeys(before, True)
-    assert stage.run(0, "uninstall", "--yes")[0].startswith("Removed.")
+    assert stage.run(0, "uninstall", "--yes", "--verbose")[0].startswith("Removed the guard")
     assert (protected(stage), left()) == (dict.fromkeys(before, False), [])
     (unguarded,) = stage.json(0, "list")["unguarded"]
     assert unguarded["services"] == [*configuration.ecs_services]
-    assert "so it is lost" in " ".join(stage.run(1, "plan")[0].split())
+    assert "so it loses quorum" in " ".join(stage.run(1, "plan")[0].split())
 
     planned = stage.json(0, *install, "--dry-run", *where)
     assert ({one["action"] for one in planned["changes"]} >= {"add"}, left()) == (True, [])
     taken = {"logGroupName": configuration.names.shared_logs}
     stage.client("logs").create_log_group(**taken)
     why = stage.run(1, *install, "--yes")[1].splitlines()[-1]
-    assert re.search(r"SharedLogs\w+ \(AWS::Logs::LogGroup\) failed: .*exists.* Nothing of it", why)
+    assert re.search(
+        r"SharedLogs\w+ \(AWS::Logs::LogGroup\) failed: .*exists.* The stack was deleted", why
+    )
     assert stage.client("lambda").list_functions()["Functions"] == []
     stage.client("logs").delete_log_group(**taken)
     stage.client("logs").create_log_group(logGroupName=evidence_group(configuration.names.store))
@@ -247,7 +251,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     changed = stage.folder / "changed.toml"
     text = stage.described.read_text()
     changed.write_text(re.sub(r"node_minutes = \d+", "node_minutes = 77", text))
-    done = stage.json(0, *install, "--yes", "--force", "--config", str(changed))
+    done = stage.json(0, *install, "--yes", "--force", "--verbose", "--config", str(changed))
     assert {one["action"] for one in done["changes"]} == {"modify"}
     assert {key: one["to"] for key, one in done["keys"].items()} == {"deployment.node_minutes": 77}
     assert protected(stage) == dict.fromkeys(before, True)
@@ -295,7 +299,8 @@ STEPS = (
         the_guard_is_removed_and_installed_again,
         uses=(
             "install --dry-run --yes --libraries --config --region --profile --debug --output",
-            "install --skip-check --force",
+            "install --skip-check --force --verbose",
+            "uninstall --verbose",
             "policy --part --config --guard --region --profile --debug",
             "uninstall --dry-run --yes --config --region --profile --debug --output",
         ),

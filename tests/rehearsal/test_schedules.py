@@ -132,10 +132,10 @@ def test_a_held_schedule_does_not_fire_and_others_do(
             Target={"Arn": function_arn(target), "RoleArn": role, "Input": "{}"},
         )
     try:
-        waited_for(world, "schedule", lambda event: event.text == f"{free} fires")
+        waited_for(world, "schedule", lambda event: event.text == f"{free} fired")
         assert not [event for event in world.events.all("schedule") if held in event.text]
         aws.schedules.approach(held, 0)
-        waited_for(world, "schedule", lambda event: event.text == f"{held} fires")
+        waited_for(world, "schedule", lambda event: event.text == f"{held} fired")
     finally:
         for name in (held, free):
             scheduler.delete_schedule(Name=name)
@@ -159,8 +159,11 @@ def test_nothing_fires_until_the_time_of_a_schedule_is_approached(
         aws.schedules.approach(name, 30)
         waited_for(world, "lambda", lambda event: event.data.get("function") == target)
         said = [event.text for event in world.events.all("schedule") if name in event.text]
-        assert re.match(rf"it is \w+ (18:59|19:0[012]) UTC; {name} fires at 19:0[012]$", said[0])
-        assert said[1:] == [f"{name} fires"]
+        assert re.match(
+            rf"the simulated time is \w+ (18:59|19:0[012]) UTC; {name} will fire at 19:0[012]$",
+            said[0],
+        )
+        assert said[1:] == [f"{name} fired"]
     finally:
         scheduler.delete_schedule(Name=name)
 
@@ -207,7 +210,7 @@ def test_a_second_deployment_that_is_not_skipped_is_an_error(
     if end == "Skipped":
         second.skipped()
     else:
-        with pytest.raises(NotSkipped, match="ended in Deployed while another"):
+        with pytest.raises(NotSkipped, match="ended in the Deployed state while another"):
             second.skipped()
 
 

@@ -55,7 +55,7 @@ def test_a_child_that_has_a_cpu_still_times_out(reporter):
 
 def test_the_live_view_leaves_a_dead_child_for_the_rehearsal_to_report(bare_world, monkeypatch):
     load = Load(bare_world, "http://127.0.0.1:1", 1, unknown_option=True)
-    with pytest.raises(ReporterFailed, match="exit code 2"):
+    with pytest.raises(ReporterFailed, match="exited with code 2"):
         load.start()
     monkeypatch.setattr(threading.Thread, "start", lambda _: None)
     output = io.StringIO()

@@ -61,9 +61,9 @@ def test_an_unusable_environment_is_named(name: str, value: str, said: str) -> N
 @pytest.mark.parametrize(
     ("offers", "ca", "said", "spoken_to"),
     [
-        pytest.param(b"N", True, "it offers no TLS", False, id="no-tls-where-it-is-a-must"),
+        pytest.param(b"N", True, "does not support TLS", False, id="no-tls-where-it-is-a-must"),
         pytest.param(b"N", False, "network error", True, id="no-tls-where-nobody-asked-for-it"),
-        pytest.param(b"", False, "it hung up", False, id="no-answer"),
+        pytest.param(b"", False, "closed the connection", False, id="no-answer"),
     ],
 )
 def test_who_is_spoken_to_in_the_clear(offers: bytes, ca: bool, said: str, spoken_to: bool) -> None:

@@ -34,7 +34,7 @@ def test_an_upgrade_loses_nothing_and_the_older_version_never_leads_again():
     seen = json.loads(ran.stdout)
     assert (seen["up"]["outcome"], seen["up"]["runs"]) == ("Deployed", "new")
     assert (seen["down"]["outcome"], seen["down"]["runs"]) == ("RolledBack", "old")
-    assert f"runs Vault {OLD}, and {NEW} is active" in seen["down"]["cause"]
+    assert f"runs Vault {OLD}, but the active node runs {NEW}" in seen["down"]["cause"]
     assert seen["active"] == [OLD, NEW]
     assert (seen["lost"], seen["quorumLost"]) == (0, 0)
     assert seen["acknowledged"] > 300

@@ -95,13 +95,13 @@ def test_the_green_node_of_the_step_goes_first_then_voters(
 
 
 def test_who_is_not_there_any_more_is_said(service: Service, victims: Victims) -> None:
-    with pytest.raises(NotSeen, match="no green task runs; strike later"):
+    with pytest.raises(NotSeen, match="no green task is running yet; inject the fault later"):
         victims.green(None)
     service.members = []
     service.run("green-0", "set-2", VOTER, leads=True)
-    with pytest.raises(NotSeen, match="no blue node leads: green-0 does, and it is green"):
+    with pytest.raises(NotSeen, match=r"the leader \(green-0\) is already a green node"):
         victims.blue_leader()
-    with pytest.raises(NotSeen, match="no blue follower votes"):
+    with pytest.raises(NotSeen, match="no blue follower is still a voter"):
         victims.blue_follower()
 
 
@@ -113,8 +113,8 @@ def test_a_kill_is_over_when_it_is_seen(service: Service, victims: Victims) -> N
 
 def test_waiting_ends(tmp_path: Path) -> None:
     world = World(block=cast("Any", None), speed=60, directory=tmp_path)
-    with pytest.raises(NotSeen, match="waited 0 s for a leader, which did not happen: all of it"):
+    with pytest.raises(NotSeen, match="timed out after 0 s waiting for a leader: all of it"):
         wait_for(world, lambda: False, "a leader", 0.0, lambda: "all of it")
     world.stopping.set()
-    with pytest.raises(NotSeen, match="the rehearsal ended while it waited for a leader"):
+    with pytest.raises(NotSeen, match="the rehearsal stopped while waiting for a leader"):
         wait_for(world, lambda: False, "a leader", 5.0)

@@ -127,7 +127,7 @@ def test_a_handover_that_is_stopped_is_resumed_and_ends_well(
     (told,) = until(
         lambda: [e for e in world.events.all("notification") if e.data["topic"] == topic]
     )
-    assert "It was resumed once" in told.data["message"]
+    assert "quorumshift has resumed it" in told.data["message"]
 
 
 def test_one_that_is_stopped_twice_stays_stopped(world: World, handover: str, hold: Path) -> None:

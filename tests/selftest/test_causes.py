@@ -9,7 +9,7 @@ from quorumshift.selftest.causes import likely_causes
     ("line", "kinds"),
     [
         ("ClientError: An error occurred (AccessDeniedException)", ["denied"]),
-        ("Nothing was installed. IAM denies kms:CreateKey to you.", ["denied"]),
+        ("Nothing was installed. Missing IAM permissions for you: kms:CreateKey.", ["denied"]),
         ("unable to place a task. Reason: Capacity is unavailable at this time", ["capacity"]),
         ("You've reached the limit on the number of vCPUs you can run", ["capacity"]),
         ("unable to place a task. Reason: CannotPullContainerError: timeout", ["image"]),

@@ -183,7 +183,7 @@ class Gate:
             return refuse(environ, service, DENIED, f"the role of {caller} has been deleted")
         try:
             if why := caller and self._network.why_unreached(caller, service):
-                self._world.events.say("network", f"{caller} does not reach {service}: {why}")
+                self._world.events.say("network", f"{caller} cannot reach {service}: {why}")
                 return UNAVAILABLE
             task = self._world.task_roles.get(signature(environ).key)
             for action in needed(iam_action(service, name), body) if caller or task else ():
@@ -202,7 +202,10 @@ class Gate:
             return refuse(environ, service, error.code, str(error))
         except Exception as error:  # noqa: BLE001 # whatever moto raises must become an answer
             _log.error("%s:%s\n%s", service, name, traceback.format_exc())
-            said = f"{service}:{name} broke the embedded AWS: {type(error).__name__}: {error}"
+            said = (
+                f"{service}:{name} caused an internal error in the AWS simulator: "
+                f"{type(error).__name__}: {error}"
+            )
             said += f" (traceback: {self._world.directory / 'aws.log'})"
             self._world.events.say("error", said, service=service, operation=name)
             return refuse(environ, service, BROKEN, said)
@@ -256,8 +259,8 @@ def _listen(address: str, port: int) -> socket.socket:
     except OSError as error:
         listening.close()
         raise RuntimeError(
-            f"the embedded AWS cannot listen on {address}:{port}: {error.strerror}."
-            f" Find who does with `ss -ltnp 'sport = :{port}'` and end it."
+            f"the AWS simulator cannot listen on {address}:{port}: {error.strerror}. Stop the "
+            f"process that is using the port (see `ss -ltnp 'sport = :{port}'`)."
         ) from error
     listening.listen(128)
     return listening

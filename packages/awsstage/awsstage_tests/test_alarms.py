@@ -311,7 +311,7 @@ def test_what_cannot_be_evaluated_is_said_aloud(world: World) -> None:
     alarms = {
         "metric math": Watched(world, Metrics=[band, _sum("m", "Slowness")], **NO_METRIC),
         "p99": Watched(world, Statistic=None, ExtendedStatistic="p99"),
-        "period of 10 s": Watched(world, Period=10),
+        "period (10 s)": Watched(world, Period=10),
     }
     for what, alarm in alarms.items():
         until(
@@ -361,7 +361,7 @@ def test_a_machine_without_time_makes_no_alarm_ring(world: World, metric: str) -
         put(bucket, 9.0, late=BUSY_SECONDS)
     engine.evaluate(first + 2)
     assert not rang()
-    assert any("too busy to judge a target" in e.text for e in world.events.all("stage"))
+    assert any("this machine is overloaded" in e.text for e in world.events.all("stage"))
     for bucket in range(first + 10, first + 13):
         put(bucket, 9.0, late=BUSY_SECONDS / 4)
     engine.evaluate(first + 12)

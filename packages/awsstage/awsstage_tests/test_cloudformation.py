@@ -66,7 +66,7 @@ def refused(create: Create, resources: dict[str, Any]) -> str:
 
 def test_an_unknown_type_names_its_logical_id(create: Create) -> None:
     said = refused(create, {"Cache": resource("ElastiCache::CacheCluster", Engine="redis")})
-    assert "Cache (AWS::ElastiCache::CacheCluster): the stage does not know" in said
+    assert "Cache (AWS::ElastiCache::CacheCluster): awsstage does not support" in said
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_a_failed_stack_cannot_roll_back_over_a_bucket_with_objects(
 
 def test_a_property_that_moto_would_drop(create: Create) -> None:
     said = refused(create, {"Group": resource("Logs::LogGroup", LogGroupClass="DELIVERY")})
-    assert "Group (AWS::Logs::LogGroup): the stage would ignore the properties" in said
+    assert "Group (AWS::Logs::LogGroup): awsstage would ignore the properties" in said
     assert "LogGroupClass" in said
 
 

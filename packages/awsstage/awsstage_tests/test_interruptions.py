@@ -75,7 +75,7 @@ def test_base_and_weight_decide_which_tasks_are_spot_and_the_others_are_never_in
     tasks = service.tasks()
     assert Counter(t["capacityProviderName"] for t in tasks) == {"FARGATE": 1, "FARGATE_SPOT": 2}
     on_demand = next(t for t in tasks if t["capacityProviderName"] == "FARGATE")
-    with pytest.raises(ValueError, match="runs on FARGATE, and AWS interrupts FARGATE_SPOT alone"):
+    with pytest.raises(ValueError, match="runs on FARGATE, but only FARGATE_SPOT tasks"):
         engine.interrupt(on_demand["taskArn"])
     with pytest.raises(LookupError):
         engine.interrupt(on_demand["taskArn"][:-4] + "none")

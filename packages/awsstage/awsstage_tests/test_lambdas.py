@@ -378,7 +378,7 @@ def test_a_record_for_a_deleted_queue_is_dropped(world: World, functions: Functi
         DestinationConfig={"OnFailure": {"Destination": "arn:aws:sqs:us-east-1:123456789012:gone"}},
     )
     client.invoke(FunctionName=name, InvocationType="Event", Payload=b"{}")
-    waited_for(world, "lambda", lambda event: f"{name}: its record did not reach" in event.text)
+    waited_for(world, "lambda", lambda event: f"{name}: failed to deliver" in event.text)
 
 
 def _log_or_nothing(world: World, name: str) -> list[str]:
@@ -416,7 +416,7 @@ def test_after_the_end_nothing_is_started_any_more(
     engine.stop()
     outcome = engine.invoke(lambda_backends[ACCOUNT][REGION].get_function(made), {})
     assert outcome.failed
-    assert "has ended" in outcome.payload
+    assert "has shut down" in outcome.payload
     assert list(engine.folder.iterdir()) == []
 
 

@@ -301,7 +301,9 @@ def test_rules_stickiness_and_what_is_not_known(site: Site) -> None:
 def test_a_busy_port_fails_where_the_listener_is_created(site: Site) -> None:
     port = 19080 + next(_numbers)
     with contextlib.closing(listen(site.world.block.balancer, port)):
-        with pytest.raises(CannotStart, match=rf"port {port} of 127\.72\.\d+\.2 .*already in use"):
+        with pytest.raises(
+            CannotStart, match=rf"listen on 127\.72\.\d+\.2:{port} .*already in use"
+        ):
             check_ports([(site.world.block.balancer, port)])
         with pytest.raises(botocore.exceptions.ClientError) as refused:
             site.listen(port)
@@ -357,7 +359,7 @@ def test_a_balancer_that_dies_is_not_overlooked(tmp_path: Path) -> None:
     os.kill(engine.pid, signal.SIGKILL)
     until(lambda: world.events.all("error"))
     (event,) = world.events.all("error")
-    assert event.text.startswith("the load balancer ended by itself with status -9; see ")
+    assert event.text.startswith("the load balancer exited unexpectedly with status -9; see ")
     engine.stop()
     world.processes.close()
     world.block.lock.close()

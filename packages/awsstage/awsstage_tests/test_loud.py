@@ -35,7 +35,7 @@ def test_missing_operations(
     assert answer["Error"]["Code"] == MISSING
     assert answer["ResponseMetadata"]["HTTPStatusCode"] == 400
     name = caught.value.operation_name
-    assert f"{service}:{name} is not part of the embedded AWS" in answer["Error"]["Message"]
+    assert f"{service}:{name} is not supported by the AWS simulator" in answer["Error"]["Message"]
     told = [event for event in world.events.all("error") if event.data.get("operation") == name]
     assert told
     assert told[-1].data["service"] == service
@@ -97,7 +97,7 @@ def test_the_gate_is_what_the_server_serves(aws: EmbeddedAws) -> None:
 
 
 def test_a_rule_that_would_never_fire(world: World) -> None:
-    with pytest.raises(ClientError, match="rules do not fire on a schedule here"):
+    with pytest.raises(ClientError, match="scheduled rules are not supported"):
         world.client("events").put_rule(Name="hourly", ScheduleExpression="rate(1 hour)")
 
 

@@ -33,15 +33,18 @@ def test_the_expected_end_lacks_nothing() -> None:
 @pytest.mark.parametrize(
     ("seen", "lacks"),
     [
-        (picture("1", "2"), "2 tasks run instead of 3"),
-        (picture("1", "2", "3", voters=frozenset("1234")), "4 votes without a task"),
-        (picture("1", "2", "3", voters=frozenset("12")), "3 runs and does not vote"),
-        (picture("1", "2", "3", silent=frozenset("2")), "2 does not answer"),
-        (picture("1", "2", "3", ending=frozenset("1")), "1 was to end and runs"),
-        (picture("1", "2", "3", leader=None), "nobody leads"),
+        (picture("1", "2"), "2 tasks are running instead of 3"),
+        (picture("1", "2", "3", voters=frozenset("1234")), "4 is a voter but has no task"),
+        (picture("1", "2", "3", voters=frozenset("12")), "3 is running but is not a voter"),
+        (picture("1", "2", "3", silent=frozenset("2")), "2 is not responding"),
+        (
+            picture("1", "2", "3", ending=frozenset("1")),
+            "1 should have stopped but is still running",
+        ),
+        (picture("1", "2", "3", leader=None), "there is no leader"),
         (
             picture("1", "2", "3", tasks=tuple(Task(each, each, each != "2") for each in "123")),
-            "2 votes and is not locked",
+            "2 is a voter but is not locked",
         ),
     ],
 )
@@ -54,16 +57,16 @@ def test_some_tasks_may_be_no_voters() -> None:
     tasks = tuple(Task(address, "a", address != "4") for address in "1234")
     assert some.lacks(picture(*"1234", tasks=tasks, voters=frozenset("123"))) == ""
     assert some.lacks(picture(*"1234", tasks=tasks)) == (
-        "4 tasks vote instead of 3; 4 votes and is not locked"
+        "4 tasks are voters instead of 3; 4 is a voter but is not locked"
     )
     idle = picture(*"1234", voters=frozenset("123"))
-    assert some.lacks(idle) == "4 is locked and does not vote"
+    assert some.lacks(idle) == "4 is locked but is not a voter"
 
 
 def test_a_zone_can_hold_too_many_voters() -> None:
     crowded = tuple(Task(address, zone, True) for address, zone in ("1a", "2b", "3b"))
     seen = picture("1", "2", "3", tasks=crowded)
-    assert End(3, spread=True).lacks(seen) == "the loss of b would cost the quorum"
+    assert End(3, spread=True).lacks(seen) == "the cluster would lose quorum if b failed"
     assert End(3).lacks(seen) == ""
 
 

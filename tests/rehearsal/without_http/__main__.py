@@ -160,7 +160,7 @@ def play(team):
     blocks = r"SKIP containers \((.*?)\).*?in containerDefinitions:\n((?: +\{[^\n]*\n)+)"
     for name, lines in re.findall(blocks, team.run(4, "doctor"), re.S):
         team.pasted[name] = json.loads(f"[{lines}]")
-    assert "Mend them afterwards, under the guard" in team.run(0, "install", "--yes")
+    assert "Fix them once the guard is installed" in team.run(0, "install", "--yes")
 
     assert team.deploy(0, f"{registry()}/{server.repository}:{old}-first") == 0
     writer.failovers()

@@ -27,7 +27,7 @@ def settings(policy: Any) -> Mapping[str, Any]:
     :class:`NotStaged` for any other."""
     if policy.policy_type != "TargetTrackingScaling" or policy.service_namespace != "ecs":
         what = f"{policy.policy_type} policies of {policy.service_namespace}"
-        raise NotStaged(f"{what}; TargetTrackingScaling of ecs is")
+        raise NotStaged(f"{what} (only TargetTrackingScaling for ecs is supported)")
     configuration: Mapping[str, Any] = policy.target_tracking_scaling_policy_configuration
     return configuration
 

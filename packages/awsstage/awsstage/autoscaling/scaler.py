@@ -113,7 +113,7 @@ class Scaler:
         self._world.client("ecs").update_service(cluster=cluster, service=name, desiredCount=count)
         activity = Activity(resource, dimension, cause, before, count)
         self.activities.insert(0, activity)
-        said = f"{name} scales from {before.desired} to {count} tasks: {cause}"
+        said = f"scaling {name} from {before.desired} to {count} tasks: {cause}"
         self._world.events.say("scaling", said, service=name, count=count)
         threading.Thread(target=self._follow, args=(activity,), name="scaling", daemon=True).start()
 

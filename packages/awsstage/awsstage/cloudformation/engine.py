@@ -154,7 +154,7 @@ def _patch_creation(parsing: Any) -> None:
     def resource_class_from_type(resource_type: str) -> Any:
         if resource_type not in (MADE.keys() | NATIVE.keys() | RECORDED.keys() | {custom.TYPE}):
             raise NotStaged(
-                "the stage does not know this resource type;"
+                "awsstage does not support this resource type;"
                 " add it in packages/awsstage/awsstage/cloudformation/kinds.py"
             )
         return find(resource_type)
@@ -207,7 +207,7 @@ def _check(kind: str, properties: dict[str, Any]) -> None:
     known = NATIVE.get(kind, RECORDED.get(kind))
     if known is not None and (unread := sorted(set(properties) - known)):
         raise NotStaged(
-            f"the stage would ignore the properties {', '.join(unread)};"
+            f"awsstage would ignore the properties {', '.join(unread)};"
             " see NATIVE in packages/awsstage/awsstage/cloudformation/kinds.py"
         )
 

@@ -56,7 +56,9 @@ def install(world: World) -> None:
     def execute_change_set(self: Any, change_set_name: str, stack_name: Any = None) -> None:
         changes = self.describe_change_set(change_set_name)
         if (changes.change_set_type, changes.execution_status) != ("UPDATE", "AVAILABLE"):
-            raise NotStaged("a change set that is no available update")
+            raise NotStaged(
+                "executing a change set other than an available update is not supported"
+            )
         stack = self.stacks[changes.stack_id]
         stack.status, changes.execution_status = "UPDATE_IN_PROGRESS", "EXECUTE_COMPLETE"
 

@@ -135,7 +135,7 @@ class AlarmEngine:
             try:
                 self.evaluate(bucket)
             except Exception as error:  # noqa: BLE001 # the alarms must go on, and all must know
-                said = f"the alarms could not be evaluated: {type(error).__name__}: {error}"
+                said = f"failed to evaluate alarms: {type(error).__name__}: {error}"
                 self.world.events.say("error", said)
             bucket += 1
 
@@ -181,8 +181,8 @@ class AlarmEngine:
         if late is None or (mean := value(late, "Average")) < BUSY_SECONDS:
             return False
         said = (
-            f"this machine is too busy to judge a target: the load balancer is {mean:.2f} s late "
-            "with its own work; its alarms rest until it is in time"
+            f"this machine is overloaded, and the simulated load balancer is running {mean:.2f} s "
+            "behind; its alarms are paused until it catches up"
         )
         if self._busy_reported + _REPORT_BUSY_EVERY < time.monotonic():
             self._busy_reported = time.monotonic()
@@ -226,7 +226,7 @@ class AlarmEngine:
         self._set(alarm, judgement.state, why, {k: v for k, v in data.items() if v is not None})
 
     def _refuse(self, alarm: Any, what: str) -> None:
-        said = f"alarm {alarm.name} cannot be evaluated in a stage: {what}"
+        said = f"the simulator can't evaluate alarm {alarm.name}: {what}"
         if said not in self._told:
             self._told.add(said)
             self.world.events.say("error", said, alarm=alarm.name)
@@ -266,7 +266,7 @@ class AlarmEngine:
             if _SCALING in arn:
                 continue  # :meth:`_scale` does it
             if ":sns:" not in arn:
-                said = f"alarm {alarm.name}: the stage does not do the action {arn}"
+                said = f"alarm {alarm.name}: the simulator doesn't support the action {arn}"
                 self.world.events.say("error", said, alarm=alarm.name)
                 continue
             subject = f'{alarm.state_value}: "{alarm.name}" in {REGION}'[:99]
@@ -275,7 +275,7 @@ class AlarmEngine:
                     TopicArn=arn, Subject=subject, Message=sns_message(alarm, before)
                 )
             except Exception as error:  # noqa: BLE001 # one action's trouble is not the others'
-                said = f"alarm {alarm.name}: {arn} was not notified: {error}"
+                said = f"alarm {alarm.name}: failed to notify {arn}: {error}"
                 self.world.events.say("error", said, alarm=alarm.name)
 
 
@@ -332,7 +332,10 @@ class MetricData:
     def _result(self, query: dict[str, Any], minutes: range) -> dict[str, Any]:
         asked = query.get("MetricStat") or {}
         if asked.get("Stat") not in STATISTICS or asked["Period"] != AWS_PERIOD:
-            raise NotStaged(f"GetMetricData only knows {', '.join(STATISTICS)} of single minutes")
+            raise NotStaged(
+                f"the simulated GetMetricData supports only {', '.join(STATISTICS)} with a "
+                "one-minute period"
+            )
         metric = asked["Metric"]
         dimensions = frozenset((one["Name"], one["Value"]) for one in metric.get("Dimensions", ()))
         which = metric["Namespace"], metric["MetricName"], dimensions
@@ -388,23 +391,23 @@ class AlarmQuery:
 def read_query(alarm: Any) -> AlarmQuery:
     """Raises :class:`CannotEvaluate`."""
     if alarm.rule is not None:
-        raise CannotEvaluate("it is a composite alarm")
+        raise CannotEvaluate("composite alarms are not supported")
     measures, expression, periods_seconds = _measured(alarm)
     for one in measures.values():
         if one.statistic not in STATISTICS:
-            raise CannotEvaluate(f"its statistic is {one.statistic}")
+            raise CannotEvaluate(f"the {one.statistic} statistic is not supported")
     try:
         result(expression, dict.fromkeys(measures, 1.0))
     except UnknownMath as error:
-        raise CannotEvaluate(f"it uses metric math that is not known here: {error}") from None
+        raise CannotEvaluate(f"unsupported metric math: {error}") from None
     if alarm.comparison_operator not in COMPARISONS:
-        raise CannotEvaluate(f"its comparison is {alarm.comparison_operator}")
+        raise CannotEvaluate(f"the {alarm.comparison_operator} operator is not supported")
     if len(periods_seconds) != 1 or not all(one and one % MINUTE == 0 for one in periods_seconds):
         told = " and ".join(str(one) for one in sorted(periods_seconds))
-        raise CannotEvaluate(f"its period of {told} s is no whole number of minutes")
+        raise CannotEvaluate(f"the period ({told} s) is not a whole number of minutes")
     missing = alarm.treat_missing_data or "missing"
     if missing not in TREATMENTS:
-        raise CannotEvaluate(f"it treats missing data as {missing}")
+        raise CannotEvaluate(f"treating missing data as {missing} is not supported")
     periods = int(alarm.evaluation_periods)
     needed = int(alarm.datapoints_to_alarm or periods)
     return AlarmQuery(
@@ -424,7 +427,7 @@ def _measured(alarm: Any) -> tuple[dict[str, Measure], str, set[int]]:
         return {"m1": own}, "m1", {int(alarm.period or 0)}
     asked = [one for one in queries if one.return_data is not False]
     if len(asked) != 1:
-        raise CannotEvaluate(f"it returns {len(asked)} results of its metric math")
+        raise CannotEvaluate(f"its metric math returns {len(asked)} results instead of one")
     stats = {one.id: one.metric_stat for one in queries if one.metric_stat is not None}
     measures = {
         name: Measure(

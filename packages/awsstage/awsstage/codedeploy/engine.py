@@ -133,7 +133,7 @@ class CodeDeployEngine:
             "events", []
         )
         wanted = by_rule if rollback is None else rollback
-        self._say(deployment, f"is asked to stop{', and to roll back' if wanted else ''}")
+        self._say(deployment, f"received a stop request{' with rollback' if wanted else ''}")
         deployment.interrupt(
             Interrupted("MANUAL_STOP", "The deployment was stopped by a user.", wanted)
         )
@@ -161,7 +161,7 @@ class CodeDeployEngine:
 
     def ready(self, deployment: Deployment) -> None:
         """As above."""
-        self._say(deployment, "is ready and waits")
+        self._say(deployment, "is ready and waiting to continue")
         notify(self.world, deployment, "READY")
 
     def ended(
@@ -273,7 +273,10 @@ def notify(world: World, deployment: Deployment, state: str) -> None:
             _to_event_bridge(world, deployment, state)
         _to_triggers(world, deployment, state)
     except Exception as error:  # noqa: BLE001 # as the docstring says
-        said = f"{deployment.id}: nobody could be told {state}: {type(error).__name__}: {error}"
+        said = (
+            f"{deployment.id}: failed to send the {state} notification: {type(error).__name__}: "
+            f"{error}"
+        )
         world.events.say("error", said, deployment=deployment.id)
 
 

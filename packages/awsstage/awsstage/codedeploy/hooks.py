@@ -88,7 +88,7 @@ class Hooks:
             invocation.answer = status
         self._world.events.say(
             "hook",
-            f"{invocation.event} was answered {status}",
+            f"{invocation.event} hook reported {status}",
             deployment=deployment.id,
             event=invocation.event,
             answer=status,

@@ -61,7 +61,7 @@ class Run(Actor):
         except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, and reported
             if self.world.stopping.is_set():
                 return
-            said = f"the stage's CodeDeploy broke: {type(error).__name__}: {error}"
+            said = f"internal error in the CodeDeploy simulator: {type(error).__name__}: {error}"
             self.world.events.say("error", f"{deployment.id}: {said}", deployment=deployment.id)
             self._failed("INTERNAL_ERROR", said)
 
@@ -79,7 +79,7 @@ class Run(Actor):
         """One lifecycle event around what it does."""
         event = self.deployment.events[name]
         event.status, event.started = "InProgress", now()
-        self._say(name, "starts")
+        self._say(name, "started")
         try:
             self.go_on()
             yield
@@ -283,7 +283,7 @@ class Lifecycle(Run):
         self.sets.make_primary(green)
         if option.get("action") != "KEEP_ALIVE":
             self.world.events.say(
-                "deployment", "blue is being removed", deployment=self.deployment.id
+                "deployment", "removing the blue tasks", deployment=self.deployment.id
             )
             self.sets.remove(blue.task_set)
             self.poll(lambda: not self.sets.refresh(blue))
@@ -336,7 +336,7 @@ class Rollback(Run):
                 "ECS_UPDATE_ERROR", "The original task set is gone: there is no way back."
             )
         self.sets.make_primary(blue)
-        self.world.events.say("deployment", "green is being removed", deployment=deployment.id)
+        self.world.events.say("deployment", "removing the green tasks", deployment=deployment.id)
         self.sets.remove(green.task_set)
         self.poll(lambda: not self.sets.refresh(green))
         self.sets.refresh(blue)

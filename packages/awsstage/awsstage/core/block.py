@@ -76,8 +76,8 @@ def take_block(check: Callable[[Block], None] = lambda block: None) -> Block:
             continue
         return block
     raise wrong or CannotStart(
-        f"all {len(BLOCKS)} address blocks are taken by other stages (`ss -lx` lists them as "
-        "@awsstage-block-…): end some, then try again"
+        f"all {len(BLOCKS)} loopback address blocks are in use by other simulator instances (`ss "
+        "-lx` lists them as @awsstage-block-…). Stop one, then try again"
     )
 
 

@@ -18,8 +18,8 @@ def check_room(folder: Path) -> None:
     free = shutil.disk_usage(folder).free
     if free < NEEDED:
         raise CannotStart(
-            f"the disk that holds {folder} has {free >> 20} MiB free, a stage needs "
-            f"{NEEDED >> 20}: make room, or set TMPDIR to a folder on another disk"
+            f"not enough disk space in {folder} ({free >> 20} MiB free, {NEEDED >> 20} MiB "
+            "required). Free up space, or set TMPDIR to a directory on another disk"
         )
 
 
@@ -32,4 +32,4 @@ def no_room(error: BaseException, folder: Path) -> str:
         cause = cause.__cause__ or cause.__context__
     if cause is None and shutil.disk_usage(folder).free >= _FULL:
         return ""
-    return f"the disk that holds {folder} is full: make room, then start again"
+    return f"no disk space left in {folder}. Free up space, then try again"

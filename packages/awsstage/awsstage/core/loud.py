@@ -49,9 +49,9 @@ def refuse(environ: Mapping[str, Any], service: str, code: str, message: str) ->
 def missing(service: str, operation: str, reason: str = "") -> str:
     """The message for an operation that nobody built."""
     return (
-        f"{service}:{operation} is not part of the embedded AWS"
+        f"{service}:{operation} is not supported by the AWS simulator"
         + (f" ({reason})" if reason else "")
-        + ". Neither moto nor an engine of awsstage does it: build it there, or do without it."
+        + ". Neither moto nor awsstage implements it."
     )
 
 
@@ -80,7 +80,7 @@ class LoudEngine:
 
         def matches(self: Any, message: str) -> bool:
             if self.term:
-                raise NotStaged(f"the filter pattern {self.term!r}; terms and quoted texts are")
+                raise NotStaged(f"the filter pattern {self.term!r} (use plain or quoted terms)")
             return True
 
         replace(UnsupportedFilterPattern, "matches", matches, "self message")

@@ -30,7 +30,7 @@ class Outage:
         """From now on."""
         with self._lock:
             self._until = time.monotonic() + self._world.real(seconds)
-        said = f"AWS answers no function for {seconds:.0f} s"
+        said = f"AWS APIs will be unreachable from Lambda functions for {seconds:.0f} s"
         self._world.events.say("fault", said)
 
     def answer(self, caller: str, service: str = "") -> Answer | None:
@@ -48,5 +48,7 @@ class Outage:
         while (left := self._until - time.monotonic()) > 0:
             if self._world.stopping.wait(left):
                 break
-        self._world.events.say("fault", f"AWS answers again; {self._refused} calls got no answer")
+        self._world.events.say(
+            "fault", f"AWS APIs are reachable again; {self._refused} calls failed during the outage"
+        )
         return self._refused

@@ -33,11 +33,13 @@ def expect(owner: Any, name: str, parameters: str) -> Any:
     where = f"{getattr(owner, '__module__', '')}.{getattr(owner, '__name__', owner)}.{name}"
     there = getattr(owner, name, None)
     if there is None:
-        raise MotoChanged(f"moto {version('moto')} has no {where}, which the stage replaces")
+        raise MotoChanged(
+            f"moto {version('moto')} has no {where}, which the simulator needs to patch"
+        )
     found = " ".join(inspect.signature(there).parameters)
     if found != parameters:
         raise MotoChanged(
-            f"moto {version('moto')}: {where} has the parameters ({found}), the stage was"
-            f" written for ({parameters}); compare the two before changing the pinned version"
+            f"moto {version('moto')}: {where} has the parameters ({found}), but the simulator "
+            f"expects ({parameters}); compare the two before changing the pinned version"
         )
     return there

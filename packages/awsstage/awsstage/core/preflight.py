@@ -21,7 +21,7 @@ def check_ports(wanted: Iterable[tuple[str, int]]) -> None:
                 probe.listen(1)
             except OSError as error:
                 raise CannotStart(
-                    f"port {port} of {address} cannot be used ({error.strerror}); something "
-                    f"listens on it, perhaps on all addresses: end it (`ss -ltnp sport = :{port}` "
-                    "names it), then try again"
+                    f"cannot listen on {address}:{port} ({error.strerror}). Another process may "
+                    "be using the port, possibly on all addresses. Find it with `ss -ltnp sport "
+                    f"= :{port}`, stop it, then try again"
                 ) from None

@@ -26,7 +26,7 @@ def main(arguments: list[str]) -> int:
     match arguments:
         case ["httpd", "-f", "-p", port]:
             ThreadingHTTPServer((own_address(), int(port)), Handler).serve_forever()
-    print(f"{' '.join(arguments)}: the stage's BusyBox does not do it; see {__name__}")
+    print(f"{' '.join(arguments)}: not supported by the simulated BusyBox; see {__name__}")
     return 127
 
 

@@ -367,7 +367,8 @@ class Responses(DeploymentResponses):
         controller = (self._get_param("deploymentController") or {}).get("type", "ECS")
         if controller not in _CONTROLLERS:
             raise NotStaged(
-                f"services under the {controller} controller; {' and '.join(_CONTROLLERS)} are"
+                f"services under the {controller} controller "
+                f"(supported: {' and '.join(_CONTROLLERS)})"
             )
         kept = {name: self._get_param(name) for name in _KEPT}
         if controller == "ECS":

@@ -36,7 +36,7 @@ def launch(cluster: Any, strategy: Strategy | None, launch_type: str | None) -> 
         _check(chosen, cluster.capacity_providers or [])
         return {"capacityProviderStrategy": [dict(entry) for entry in chosen]}
     if launch_type not in (None, ON_DEMAND, EC2):
-        raise NotStaged(f"the launch type {launch_type}; {ON_DEMAND} and {EC2} are")
+        raise NotStaged(f"the launch type {launch_type} (supported: {ON_DEMAND} and {EC2})")
     return {"launchType": launch_type or EC2}
 
 
@@ -59,7 +59,7 @@ def next_provider(strategy: Strategy, tasks: Iterable[TaskRecord]) -> str:
 def _check(strategy: Strategy, associated: Sequence[str]) -> None:
     names = [entry["capacityProvider"] for entry in strategy]
     if others := set(names) - {ON_DEMAND, SPOT}:
-        raise NotStaged(f"the capacity provider {min(others)}; {ON_DEMAND} and {SPOT} are")
+        raise NotStaged(f"the capacity provider {min(others)} (supported: {ON_DEMAND} and {SPOT})")
     if missing := set(names) - set(associated):
         raise _invalid(f"The capacity provider {min(missing)} is not associated with the cluster.")
     if len([entry for entry in strategy if entry.get("base", 0)]) > 1:

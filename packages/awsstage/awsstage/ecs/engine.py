@@ -86,7 +86,7 @@ class EcsEngine(Scheduler):
 
     def terminate(self, instance: Instance) -> None:
         """The instance ends, and with it its tasks, whatever protects them."""
-        self.world.events.say("fault", f"the instance {instance.id} is terminated")
+        self.world.events.say("fault", f"instance {instance.id} was terminated")
         self.hosts.remove(instance)
         for task in self.tasks():
             if task.instance == instance:
@@ -102,20 +102,22 @@ class EcsEngine(Scheduler):
         answer, and none starts there until :meth:`restore_zone`."""
         self.lacking.add(zone)
         lost = [task for task in self.tasks() if task.wanted and task.place.zone == zone]
-        self.world.events.say("fault", f"{zone} is lost, with {len(lost)} tasks", zone=zone)
+        self.world.events.say(
+            "fault", f"Availability Zone {zone} went down with {len(lost)} tasks", zone=zone
+        )
         for task in lost:
             lose(task)
 
     def restore_zone(self, zone: str) -> None:
         """The zone takes tasks again."""
         self.lacking.discard(zone)
-        self.world.events.say("fault", f"{zone} is back", zone=zone)
+        self.world.events.say("fault", f"Availability Zone {zone} has recovered", zone=zone)
 
     def _running(self, task_arn: str) -> TaskRecord:
         for task in self.tasks():
             if task.arn == task_arn and task.pid is not None:
                 return task
-        raise LookupError(f"{task_arn} does not run")
+        raise LookupError(f"{task_arn} is not running")
 
 
 # AWS takes tasks away for reasons of its own. Protection holds against none of this: it is for
@@ -135,10 +137,10 @@ def interrupt(world: World, task: TaskRecord) -> None:
     that is not on Fargate Spot, which AWS never interrupts."""
     if task.provider != SPOT:
         raise ValueError(
-            f"{task.arn} runs on {task.provider or 'the launch type FARGATE'}, and AWS interrupts"
-            f" {SPOT} alone: give the service a capacity provider strategy with it"
+            f"{task.arn} runs on {task.provider or 'the launch type FARGATE'}, but only {SPOT} "
+            "tasks can be interrupted. Add it to the service's capacity provider strategy"
         )
-    said = f"AWS takes the Spot capacity of task {task.number} ({task.address}) back"
+    said = f"task {task.number} ({task.address}) received a Spot interruption"
     world.events.say("fault", said, task=task.arn)
     task.end(INTERRUPTED, SPOT_INTERRUPTION)
 
@@ -146,7 +148,7 @@ def interrupt(world: World, task: TaskRecord) -> None:
 def retire(world: World, task: TaskRecord, notice: float) -> None:
     """AWS Health announces now that the task's platform is retired; ``notice`` AWS's seconds later
     ECS replaces the task, and its successor runs before it ends."""
-    said = f"AWS retires task {task.number} ({task.address}) in {notice:.0f} s"
+    said = f"task {task.number} ({task.address}) is scheduled for retirement in {notice:.0f} s"
     world.events.say("fault", said, task=task.arn)
     task.leave(time.monotonic() + world.real(notice), MAINTENANCE, even_protected=True)
     cluster = task.cluster_arn.rpartition("/")[2]
@@ -162,7 +164,7 @@ def retire(world: World, task: TaskRecord, notice: float) -> None:
 
 def impair(world: World, task: TaskRecord) -> None:
     """ECS stops the task, because what it runs on is unhealthy."""
-    said = f"the infrastructure of task {task.number} ({task.address}) is impaired"
+    said = f"task {task.number} ({task.address}) is running on impaired infrastructure"
     world.events.say("fault", said, task=task.arn)
     task.end("The infrastructure of the task is impaired", INFRASTRUCTURE_HEALTH)
 

@@ -151,7 +151,7 @@ def _record(instance: Instance) -> Any:
 def _allows(constraints: Iterable[Mapping[str, str]], instance: Instance) -> bool:
     for one in constraints:
         if not (found := _ON_INSTANCE.fullmatch(one.get("expression", ""))):
-            raise NotStaged(f"the placement constraint {one}; `ec2InstanceId == ID` is")
+            raise NotStaged(f"the placement constraint {one} (supported: `ec2InstanceId == ID`)")
         if found[1] != instance.id:
             return False
     return True

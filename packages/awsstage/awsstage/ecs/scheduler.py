@@ -75,7 +75,7 @@ class Scheduler:
         self.deployments.join()
         lives = [life for service in self.services() for life in service.lives()]
         for life in lives:
-            life.task.end("The stage ends", "TerminationNotice")
+            life.task.end("The simulator is shutting down", "TerminationNotice")
         for life in lives:
             life.join(LAST_GRACE)
         self.reaper.close()
@@ -99,7 +99,7 @@ class Scheduler:
         for task in self.tasks():
             if task.address == address and task.pid is not None:
                 return task.arn
-        raise LookupError(f"no task runs at {address}")
+        raise LookupError(f"no task is running at {address}")
 
     def next(self) -> int:
         """The number of the next task ever started, from 0."""

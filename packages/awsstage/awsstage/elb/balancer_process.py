@@ -69,7 +69,7 @@ class BalancerProcess:
         """Raises ``RuntimeError`` when it does not come up within a minute."""
         self._wait(lambda: self._ready or self._child.poll() is not None, _START)
         if not self._ready:
-            raise RuntimeError(f"the load balancer did not come up; see {self.log}")
+            raise RuntimeError(f"the load balancer failed to start; see {self.log}")
 
     def send(self, desired: Desired) -> int:
         """Send the state if it is another than before. Returns its version."""
@@ -113,7 +113,7 @@ class BalancerProcess:
             self._handlers[message["kind"]](message)
         if not self._ending:
             code = self._child.wait()
-            self._lost(f"the load balancer ended by itself with status {code}; see {self.log}")
+            self._lost(f"the load balancer exited unexpectedly with status {code}; see {self.log}")
 
     def _on_ready(self, _: dict[str, Any]) -> None:
         with self._changed:

@@ -109,8 +109,8 @@ class BalancerEngine:
     def _create_target_group(self, original: Any, _: Any, name: str, **named: Any) -> Any:
         if (version := named.get("protocol_version")) not in (None, "HTTP1"):
             raise NotStaged(
-                f"target group {name} has ProtocolVersion {version}; the stage's load balancer"
-                " speaks only HTTP/1.1 to targets, so use HTTP1"
+                f"target group {name} has ProtocolVersion {version}, but the simulated load "
+                "balancer supports only HTTP/1.1 targets; use HTTP1"
             )
         return original(name, **named)
 
@@ -216,8 +216,8 @@ class BalancerEngine:
 
 def _busy(address: str, port: int, error: str) -> str:
     return (
-        f"the load balancer cannot listen on {address}:{port}: {error}."
-        f" Find who does with `ss -ltnp 'sport = :{port}'` and end it, or choose another port."
+        f"the load balancer cannot listen on {address}:{port}: {error}. Stop the process that is "
+        f"using the port (see `ss -ltnp 'sport = :{port}'`), or choose another port."
     )
 
 

@@ -95,14 +95,14 @@ def read_cron(expression: str) -> Cron:
     fields = found[1].upper().split() if found else []
     if len(fields) != 6:
         raise ValueError(
-            "must be cron(…) with six fields: minutes, hours, day of the month, month, day of the "
-            f"week and year, such as cron(0 4 ? * MON-FRI *), not {expression!r}"
+            f"must be a six-field expression such as cron(0 4 ? * MON-FRI *), not {expression!r}. "
+            "The fields are minutes, hours, day of month, month, day of week and year"
         )
     minutes, hours, days, months, weekdays, years = fields
     if (days == "?") == (weekdays == "?"):
         raise ValueError(
-            "must say a day of the month (field 3) or a day of the week (field 5), and ? for the "
-            f"other, not {days!r} and {weekdays!r}: EventBridge Scheduler refuses both, and neither"
+            "must have ? in exactly one of day of month (field 3) and day of week (field 5), as "
+            f"EventBridge Scheduler requires. Found {days!r} and {weekdays!r}"
         )
     return Cron(
         minutes=_numbers(minutes, _MINUTES),
@@ -125,7 +125,9 @@ def _of_week(text: str) -> Days:
     weekday, numbered, which = text.partition("#")
     if numbered:
         if which not in ("1", "2", "3", "4", "5"):
-            raise ValueError(f"must name the 1st to the 5th of a month after #, not {text!r}")
+            raise ValueError(
+                f"has an invalid day of the week, {text!r}. The number after # must be 1 to 5"
+            )
         return Days(nth=(_number(weekday, text, _WEEK), int(which)))
     if text == "L":
         return Days(of_week=frozenset({_WEEK.high}))
@@ -148,8 +150,8 @@ def _numbers(text: str, field: _Field) -> frozenset[int]:
             high = _number(last, text, field) if ranged else high
         if low > high:
             raise ValueError(
-                f"must begin a range in {field.what} with the smaller number, not {text!r}; "
-                "write two ranges with a comma between them"
+                f"has a descending range, {text!r}, in {field.what}. Split it into two "
+                "ascending ranges separated by a comma"
             )
         chosen.update(range(low, high + 1, _step(step, text, field) if stepped else 1))
     return frozenset(chosen)
@@ -160,7 +162,8 @@ def _number(word: str, text: str, field: _Field) -> int:
     if not field.low <= number <= field.high:
         named = f" or {next(iter(field.names))} to {list(field.names)[-1]}" if field.names else ""
         raise ValueError(
-            f"must have {field.low} to {field.high}{named} as {field.what}, not {text!r}"
+            f"has an invalid value, {text!r}, in {field.what}. Use {field.low} to "
+            f"{field.high}{named}"
         )
     return number
 
@@ -168,7 +171,8 @@ def _number(word: str, text: str, field: _Field) -> int:
 def _step(word: str, text: str, field: _Field) -> int:
     if not re.fullmatch("[0-9]{1,4}", word) or not 1 <= int(word) <= field.high - field.low:
         raise ValueError(
-            f"must step by 1 to {field.high - field.low} in {field.what} after /, not {text!r}"
+            f"has an invalid step, {text!r}, in {field.what}. The number after / must be 1 to "
+            f"{field.high - field.low}"
         )
     return int(word)
 

@@ -18,7 +18,7 @@ from awsstage.core.loud import NotStaged
 from awsstage.core.patching import replace
 from awsstage.core.world import ACCOUNT, REGION, World
 
-_NO_SCHEDULES = "rules do not fire on a schedule here; take EventBridge Scheduler's"
+_NO_SCHEDULES = "scheduled rules are not supported; use EventBridge Scheduler"
 _PLACEHOLDER = re.compile(r"<([\w.-]+)>")
 _STEP = re.compile(r"\.([\w-]+)|\[(\d+)\]|\['([^']+)'\]")
 
@@ -61,7 +61,7 @@ def deliver(world: World, rule: Any, event: dict[str, Any]) -> None:
         try:
             send(target["Arn"], target_input(target, event))
         except Exception as error:  # noqa: BLE001 # one target's trouble is not the others'
-            said = f"rule {rule.name}: no delivery to {target['Arn']}: {error}"
+            said = f"rule {rule.name}: delivery to {target['Arn']} failed: {error}"
             world.events.say("error", said, rule=rule.name)
             if queue := target.get("DeadLetterConfig", {}).get("Arn"):
                 send(queue, json.dumps(event))
@@ -227,12 +227,12 @@ class EventsEngine:
         """From now on no rule's target gets an event, and those that happen are lost: AWS calls its
         own events best effort. Schedules go on."""
         self.world.drops_events.set()
-        self.world.events.say("fault", "EventBridge loses all events")
+        self.world.events.say("fault", "EventBridge is dropping all events")
 
     def restore(self) -> None:
         """Events are delivered again."""
         self.world.drops_events.clear()
-        self.world.events.say("fault", "EventBridge delivers events again")
+        self.world.events.say("fault", "EventBridge is delivering events again")
 
     def start(self) -> None:
         """Nothing of its own runs."""

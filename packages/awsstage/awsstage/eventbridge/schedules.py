@@ -92,13 +92,15 @@ class SchedulesEngine:
             fires = self._plan(schedule, now).fires if schedule else None
             own = schedule.arn if schedule else ""
             if fires is None:
-                raise LookupError(f"the schedule {name} will not fire: it is not there, or is off")
+                raise LookupError(
+                    f"schedule {name} will not fire, because it is missing or disabled"
+                )
             shown = max(now, fires - timedelta(seconds=seconds))
             if shown > now:  # who sleeps through a time is not called once for each
                 self._planned = {arn: one for arn, one in self._planned.items() if arn == own}
             self.clock.run_from(shown)
             self._held.discard(name)
-        said = f"it is {shown:%A %H:%M} UTC; {name} fires at {fires:%H:%M}"
+        said = f"the simulated time is {shown:%A %H:%M} UTC; {name} will fire at {fires:%H:%M}"
         self.world.events.say("schedule", said, schedule=name)
 
     def _run(self) -> None:
@@ -136,12 +138,12 @@ class SchedulesEngine:
 
     def _fire(self, schedule: Any) -> None:
         arn, body = schedule.target["Arn"], schedule.target.get("Input", "{}")
-        self.world.events.say("schedule", f"{schedule.name} fires", schedule=schedule.name)
+        self.world.events.say("schedule", f"{schedule.name} fired", schedule=schedule.name)
         if why := _deliver(self.world, schedule, arn, body):
-            said = f"schedule {schedule.name}: no delivery to {arn}: {why}"
+            said = f"schedule {schedule.name}: delivery to {arn} failed: {why}"
             queue = schedule.target.get("DeadLetterConfig", {}).get("Arn")
             if queue and (why := _deliver(self.world, schedule, queue, body)):
-                said += f"; nor to {queue}: {why}"
+                said += f"; delivery to the dead-letter queue {queue} also failed: {why}"
             self.world.events.say("error", said, schedule=schedule.name)
 
 

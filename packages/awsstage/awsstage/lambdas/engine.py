@@ -276,7 +276,7 @@ class LambdaEngine:
         name = function.function_name
         with self._making:
             if self._stopped:
-                return None, dead("Runtime.ExitError", f"{name}: the stage has ended")
+                return None, dead("Runtime.ExitError", f"{name}: the simulator has shut down")
             try:
                 environment = Environment(
                     function, self._code.of(function), self.folder, self.world.endpoint, self._fork

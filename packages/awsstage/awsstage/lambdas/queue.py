@@ -89,10 +89,10 @@ class AsyncQueue:
         if self._world.stopping.is_set():
             return
         name, why = function.function_name, "RetriesExhausted"
-        said = f"{name}: asynchronous event given up after {attempts} attempts"
+        said = f"{name}: discarded an asynchronous event after {attempts} attempts"
         if outcome.in_lambda:
             why = "EventAgeExceeded"
-            said = f"{name}: asynchronous event given up, older than {terms.oldest:.0f} s"
+            said = f"{name}: discarded an asynchronous event older than {terms.oldest:.0f} s"
         self._world.events.say("lambda", said, function=name, gaveUp=True)
         if terms.destination:
             record = _record(function, request, why, attempts, event, outcome)
@@ -113,11 +113,11 @@ class AsyncQueue:
         service = destination.split(":")[2]
         operation = "SendMessage" if service == "sqs" else "Invoke"
         if why := refusal(function, iam_action(service, operation)):
-            self._world.events.say("error", f"{why}; its record is not delivered")
+            self._world.events.say("error", f"{why}; the invocation record was not delivered")
             return
         self._calls.add(service, operation, function, "")
         if service != "sqs" and ":function:" not in destination:
-            said = f"the destination {destination} is not known here: not delivered"
+            said = f"cannot deliver the invocation record to unsupported destination {destination}"
             self._world.events.say("error", said)
             return
         try:
@@ -128,7 +128,7 @@ class AsyncQueue:
                     FunctionName=destination, InvocationType="Event", Payload=json.dumps(record)
                 )
         except Exception as error:  # noqa: BLE001 # its stack may be deleted; Lambda only counts that
-            said = f"{function}: its record did not reach {destination}: {error}"
+            said = f"{function}: failed to deliver the invocation record to {destination}: {error}"
             self._world.events.say("lambda", said, function=function)
 
 

@@ -72,7 +72,7 @@ def _patch_choices(world: World) -> None:
                 f"Invalid path '{path}': The choice state's condition path references an invalid "
                 "value."
             )
-            world.events.say("error", f"a Choice failed its execution: {said}")
+            world.events.say("error", f"the execution failed in a Choice state: {said}")
             raise RuntimeError(said)
         self.comparison_function.eval(env)
 
@@ -90,7 +90,9 @@ def _patch_wildcards(world: World) -> None:
         named = any(name.error_name == error for name in self.error_names)
         if env.stack[-1] and (error == _FINAL or (error == _NOT_BY_ALL and not named)):
             env.stack[-1] = False
-            world.events.say("error", f"{error} fails its execution: States.ALL does not match it")
+            world.events.say(
+                "error", f"the execution failed with {error}, because States.ALL does not match it"
+            )
 
     matches = replace(ErrorEqualsDecl, "_eval_body", _eval_body, "self env")
 

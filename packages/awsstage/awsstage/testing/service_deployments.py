@@ -95,7 +95,11 @@ class Shifting:
         """Those that have begun, in order."""
         events = self.stage.world.events.all("deployment")
         mine = [event for event in events if event.data["deployment"] == deployment]
-        return [event.data["stage"] for event in mine if event.text.endswith(" begins")]
+        return [
+            event.data["stage"]
+            for event in mine
+            if event.text.endswith(f" {event.data['stage']} started")
+        ]
 
     def weights(self, rule: str) -> tuple[int, int]:
         """Of the target groups blue and green."""

@@ -103,9 +103,9 @@ def why_no_way(source: Interface, service: str) -> str:
         if one.vpc_endpoint_type == "Interface" and one.private_dns_enabled:  # whatever the routes
             target = Interface(one.subnet_ids[0], one.security_group_ids)
             is_open = _has_https(ports_between(source, target))
-            return "" if is_open else f"the security groups close the endpoint {one.id}"
+            return "" if is_open else f"security groups block access to VPC endpoint {one.id}"
     if not _has_https(_allowed(source, None, "egress_rules")):
-        return "its security groups let no HTTPS out"
+        return "its security groups don't allow outbound HTTPS"
     if any(table.id in (one.route_table_ids or ()) for one in endpoints):
         return ""
     default = (one for one in table.routes if one.destination_cidr_block == _ANYWHERE)

@@ -81,7 +81,7 @@ class Moment:
         if self.phase not in _STAGES:
             return False
         if event.kind == "deployment" and "stage" in said:  # ECS itself
-            return event.text.endswith(f" {_STAGES_OF_ECS[self.phase]} begins")
+            return event.text.endswith(f" {_STAGES_OF_ECS[self.phase]} started")
         return (said.get("event"), said.get("status")) == _STAGES[self.phase]
 
 

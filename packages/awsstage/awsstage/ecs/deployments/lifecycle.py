@@ -46,7 +46,7 @@ class Lifecycle(Run):
         except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, and reported
             if self.world.stopping.is_set():
                 return
-            said = f"the stage's ECS broke: {type(error).__name__}: {error}"
+            said = f"internal error in the ECS simulator: {type(error).__name__}: {error}"
             self.world.events.say("error", f"{deployment.id}: {said}", deployment=deployment.arn)
             deployment.turn(ROLLBACK_FAILED, said)
         finally:

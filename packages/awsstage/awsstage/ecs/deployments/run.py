@@ -69,7 +69,7 @@ class Run(Actor):
         with self.deployment.changed:
             self.go_on()
             self.deployment.enter(stage)
-        self.say(f"{stage} begins")
+        self.say(f"{stage} started")
 
     def ask(self, production: float | None = None, test: float | None = None) -> None:
         """Ask the hooks of the stage, all at once, and wait for their answers. ``production``,

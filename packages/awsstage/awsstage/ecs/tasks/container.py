@@ -202,7 +202,9 @@ class Container:
         if shutil.which(str(self._disk / program) if "/" in program else program, path=path):
             return "its interpreter is missing; check its #! line, or its dynamic loader"
         if program.startswith("/"):
-            return "no such file or directory; give the program's path on this machine"
+            return "no such file or directory; use the program's path on this machine"
         if "/" in program:
-            return "no such file or directory; give an absolute path, as the task's disk is empty"
-        return f"executable file not found in $PATH ({path}); install it, or give its path"
+            return (
+                "no such file or directory; use an absolute path, because the task's disk is empty"
+            )
+        return f"executable file not found in $PATH ({path}); install it, or use its full path"

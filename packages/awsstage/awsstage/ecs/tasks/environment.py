@@ -83,7 +83,7 @@ def secret(world: World, value_from: str) -> str:
     parts = value_from.split(":")
     if parts[:3] != ["arn", "aws", "secretsmanager"] or len(parts) < _SECRET_ARN_PARTS:
         raise CannotResolve(
-            f"{value_from}: the stage reads secrets from Secrets Manager alone, by ARN"
+            f"{value_from}: the simulator supports only Secrets Manager secrets, referenced by ARN"
         )
     arn = ":".join(parts[:_SECRET_ARN_PARTS])
     key, stage, version = [*parts[_SECRET_ARN_PARTS:], "", "", ""][:3]

@@ -83,15 +83,15 @@ def _url_or_command(words: list[str]) -> tuple[str, tuple[str, ...]]:
         if found := _URL.search(text):
             return found[0], ()
         raise CannotCheck(
-            f"health check {text!r}: the stage finds no URL in it, write it as"
-            " `curl -f http://localhost:PORT/PATH || exit 1`"
+            f"health check {text!r} contains no URL. Use the form `curl -f "
+            "http://localhost:PORT/PATH || exit 1`"
         )
     match words:
         case ["CMD", program, *arguments]:
             return "", (program, *arguments)
         case ["CMD-SHELL", *script] if script:
             return "", ("/bin/sh", "-c", " ".join(script))
-    raise CannotCheck(f"health check {text!r}: write CMD or CMD-SHELL, and then the command")
+    raise CannotCheck(f"health check {text!r} must be CMD or CMD-SHELL followed by a command")
 
 
 def ask(url: str, timeout: float) -> bool:

@@ -100,7 +100,10 @@ class TaskLife:
         except _CannotStart as error:
             self.task.end(str(error), FAILED_TO_START)
         except Exception as error:  # noqa: BLE001 # a broken engine must not leave a silent task
-            said = f"task {self.task.id}: the stage broke: {type(error).__name__}: {error}"
+            said = (
+                f"task {self.task.id}: internal error in the simulator: {type(error).__name__}: "
+                f"{error}"
+            )
             self._world.events.say("error", said, task=self.task.arn)
             self.task.end(said, FAILED_TO_START)
         finally:
@@ -306,5 +309,5 @@ def deliver_logs(world: World, task: TaskRecord, output: Path) -> None:
         if events:
             logs.put_log_events(**names, logEvents=events)
     except ClientError as error:
-        said = f"task {task.id}: its log was not delivered: {error}"
+        said = f"task {task.id}: failed to deliver logs: {error}"
         world.events.say("error", said, task=task.arn)

@@ -20,7 +20,10 @@ def notify(world: World, task: TaskRecord) -> None:
     try:
         emit(world, "aws.ecs", DETAIL_TYPE, _told(task.describe()), [task.arn])
     except Exception as error:  # noqa: BLE001 # as the docstring says
-        said = f"task {task.id}: nobody could be told: {type(error).__name__}: {error}"
+        said = (
+            f"task {task.id}: failed to send the state change event: {type(error).__name__}: "
+            f"{error}"
+        )
         world.events.say("error", said, task=task.arn)
 
 
