@@ -114,7 +114,7 @@ def test_a_status_is_told_as_it_is_and_a_slow_answer_is_none(site: str) -> None:
     assert (broken.code, broken.text) == (500, f"GET {site}/broken: 500 'broken'")
     slow = probe.status(f"{site}/silent", 0.05)
     assert slow.code == 0
-    assert "no answer" in slow.text
+    assert "no response" in slow.text
 
 
 def test_under_load_each_request_counts_from_when_it_was_due(site: str) -> None:
@@ -137,7 +137,7 @@ def test_a_websocket_opens_only_with_the_right_handshake(site: str) -> None:
 
 def test_nobody_there_is_told_and_not_raised() -> None:
     probe = HttpProbe(timeout=1)
-    assert "no answer (ConnectionRefusedError" in probe.get("http://127.0.0.1:1/health").text
+    assert "no response (ConnectionRefusedError" in probe.get("http://127.0.0.1:1/health").text
     assert not probe.websocket("http://127.0.0.1:1/ws").ok
 
 
@@ -169,7 +169,7 @@ def test_a_certificate_of_an_unknown_authority_is_refused(secured: str) -> None:
 @pytest.mark.usefixtures("trusted")
 def test_who_speaks_no_tls_is_told_and_not_raised(site: str) -> None:
     reply = HttpProbe(timeout=2, host=USERS_NAME).get(f"{site.replace('http:', 'https:')}/health")
-    assert "no answer (SSLError" in reply.text
+    assert "no response (SSLError" in reply.text
 
 
 def test_a_task_is_asked_by_its_own_address(site: str) -> None:

@@ -38,7 +38,7 @@ def test_a_key_with_a_passphrase_is_refused_and_nobody_is_asked() -> None:
         serialization.BestAvailableEncryption(b"not-a-secret"),
     )
     known = NodeCredentials(certificate=ours.cert_chain_pems[0].bytes().decode(), key=key.decode())
-    with pytest.raises(MissingResource, match="no passphrase"):
+    with pytest.raises(MissingResource, match="not have a passphrase"):
         Access(lambda: known, tls=True).refresh()
 
 

@@ -45,7 +45,7 @@ def test_an_etcd_that_dies_at_its_start(tmp_path):
         fleet.bootstrap()
         said = ends(fleet, address)
     assert "election-timeout" in said
-    assert "etcd exited with code 1 at its start" in said
+    assert "etcd exited with code 1 during startup" in said
 
 
 @pytest.mark.parametrize(
@@ -64,13 +64,17 @@ def test_a_port_in_use(tmp_path, port, key):
 @pytest.mark.parametrize(
     ("options", "variables", "says"),
     [
-        ([], {"ETCD_INITIAL_CLUSTER_STATE": "new"}, "ETCD_INITIAL_CLUSTER_STATE is set by"),
-        (["--force-new-cluster"], {}, "--force-new-cluster is set by the launcher"),
+        ([], {"ETCD_INITIAL_CLUSTER_STATE": "new"}, "ETCD_INITIAL_CLUSTER_STATE is managed by"),
+        (["--force-new-cluster"], {}, "--force-new-cluster is managed by the launcher"),
         (["--no-such-option"], {}, "no-such-option"),
-        ([], {"QUORUMSHIFT_PEERS": ""}, "the stack sets it with [discovery] cloud_map"),
-        ([], {"QUORUMSHIFT_RAFT_PORT": "x"}, "QUORUMSHIFT_RAFT_PORT must be 0 to 65535, not 'x'"),
-        ([], {"ECS_CONTAINER_METADATA_URI_V4": ""}, "this is no task of ECS"),
-        ([], {"QUORUMSHIFT_TLS_CA": "x"}, "QUORUMSHIFT_TLS_CA_KEY is missing"),
+        ([], {"QUORUMSHIFT_PEERS": ""}, "The stack sets it when [discovery] cloud_map"),
+        (
+            [],
+            {"QUORUMSHIFT_RAFT_PORT": "x"},
+            "QUORUMSHIFT_RAFT_PORT must be a number from 0 to 65535, not 'x'",
+        ),
+        ([], {"ECS_CONTAINER_METADATA_URI_V4": ""}, "this is not an ECS task"),
+        ([], {"QUORUMSHIFT_TLS_CA": "x"}, "QUORUMSHIFT_TLS_CA_KEY is not set"),
     ],
 )
 def test_settings_that_cannot_be_used(tmp_path, options, variables, says):

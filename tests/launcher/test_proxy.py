@@ -83,7 +83,7 @@ def test_what_is_not_http_gets_400(outside, sent):
 
 def test_a_task_without_a_member_lets_no_other_answer_for_it(outside):
     code, answer = call(outside, "/v3/maintenance/defragment", {})
-    assert (code, f"the task {outside} runs none" in answer["error"]) == (503, True)
+    assert (code, f"task {outside} is not running an etcd member" in answer["error"]) == (503, True)
     assert call(outside, "/health")[0] == 200
 
 
@@ -113,7 +113,7 @@ def test_clients_share_no_connection_to_etcd(tmp_path):
 def test_with_etcds_own_port_the_launcher_only_supervises(tmp_path):
     with launched(tmp_path, 0) as fleet:
         address = fleet.start(QUORUMSHIFT_SERVICE_PORT="2379")
-        fleet.says(address, "waiting to be admitted")
+        fleet.says(address, "waiting to be added")
         assert call(address, "/livez", port=2379) == (0, None), "a client tries the next address"
         fleet.bootstrap()
         until(lambda: put(address, "key", "value", port=2379) == 200)
@@ -189,5 +189,5 @@ def test_a_voter_answers_for_itself_and_a_grpc_connection_moves_with_its_watch(t
             assert call(new, "/v3/maintenance/transfer-leadership", target)[0] == 200
             assert is_sent_away(to_leader)
             change(new, "remove", ID=status(old).raft_id)
-            fleet.says(old, "our member was removed")
+            fleet.says(old, "this member was removed")
             assert sees("after")

@@ -65,10 +65,10 @@ def test_it_is_refused_while_a_quorum_answers_and_for_another_member(tmp_path: P
     with launched(tmp_path) as fleet:
         first, *others = fleet.tasks
         ours = raft_id(first)
-        with pytest.raises(ChangeRefused, match="a quorum answers, so no member may be started"):
+        with pytest.raises(ChangeRefused, match=r"cannot restart .* still has a quorum"):
             PORT.restart_alone(first, ours)
         lose(fleet, others)
-        with pytest.raises(ChangeRefused, match=f"the member of this task is {ours}, not 7"):
+        with pytest.raises(ChangeRefused, match=f"this task runs member {ours}, not 7"):
             PORT.restart_alone(first, "7")
         assert len(members(first)) == 3
 
@@ -91,16 +91,16 @@ def test_if_all_is_lost_a_task_starts_from_a_snapshot(tmp_path: Path) -> None:
         until(lambda: leads_alone(chosen))
         until(lambda: get(other, "before") == "1")
         assert get(other, "after") is None
-        with pytest.raises(ChangeRefused, match="this task has the data of a member"):
+        with pytest.raises(ChangeRefused, match="this task already has cluster data"):
             PORT.restore(chosen, size, data, 600)
-        with pytest.raises(ChangeRefused, match="a quorum answers"):
+        with pytest.raises(ChangeRefused, match="still has a quorum"):
             PORT.restore(other, size, data, 600)
 
 
 def test_a_task_that_does_not_answer_says_nothing() -> None:
     assert PORT.have_data(["127.0.0.77"]) == {"127.0.0.77": None}
     assert PORT.have_data([]) == {}
-    with pytest.raises(Transient, match=r"Cannot restart 127\.0\.0\.77 as a cluster"):
+    with pytest.raises(Transient, match=r"Cannot restart 127\.0\.0\.77 as a single-node cluster"):
         PORT.restart_alone("127.0.0.77", "7")
     with pytest.raises(Transient, match=r"Cannot start 127\.0\.0\.77 from the snapshot"):
         PORT.restore("127.0.0.77", 1, [b"1"], 600)

@@ -39,14 +39,14 @@ def test_nothing_else_is_an_admission(entry):
 def test_a_task_is_healthy_without_a_cluster_and_starts_none(tmp_path):
     with launched(tmp_path, 0) as fleet:
         address = fleet.listening()
-        fleet.says(address, "waiting to be admitted")
+        fleet.says(address, "waiting to be added")
         said = control(address, "/member")[1]
         assert (said["data"], said["fresh"]) == (False, True)
         assert fleet.etcd(address) is None
         health = ["/bin/sh", "-c", f"cd {fleet.disks[0]} && {PYTHON} {fleet.launcher} health"]
         assert run(health).returncode == 0
         assert fleet.terminate(address) == 0
-        assert "the launcher does not answer" in run(health).stderr
+        assert "the launcher did not respond" in run(health).stderr
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_an_etcd_that_crashes_is_started_again_on_its_data(tmp_path):
         (address,) = fleet.tasks
         assert put(address, "key", "kept") == 200
         os.kill(fleet.etcd(address), signal.SIGKILL)
-        fleet.says(address, "etcd was ended by signal 9; it is started again")
+        fleet.says(address, "etcd was killed by signal 9. Restarting it")
         until(lambda: get(address, "key") == "kept")
 
 

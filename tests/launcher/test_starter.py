@@ -54,8 +54,11 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_etcd_itse
 @pytest.mark.parametrize(
     ("options", "said"),
     [
-        ("--engine rolling", "--engine needs --server"),
-        ("--server etcd --engine ecs", "no file for --engine ecs, only for codedeploy and rolling"),
+        ("--engine rolling", "--engine requires --server"),
+        (
+            "--server etcd --engine ecs",
+            "no template for --engine ecs (available: codedeploy and rolling)",
+        ),
     ],
 )
 def test_an_engine_without_a_file_is_refused(folder, options, said, capsys):
@@ -81,14 +84,14 @@ def test_the_dockerfile_passes_hadolint(folder):
 def test_nothing_is_written_beside_a_file_that_exists(folder, there, capsys):
     (folder / there).write_text("mine")
     assert main(["init", "--server", "etcd"]) == 2
-    assert f"{there} exists and is not overwritten" in capsys.readouterr().err
+    assert f"{there} already exists and was not overwritten" in capsys.readouterr().err
     assert listed(folder) == [there]
     assert (folder / there).read_text() == "mine"
 
 
 def test_a_running_service_has_its_own_image(folder, capsys):
     assert main(["init", "--server", "etcd", "--from-service", "a/b"]) == 2
-    assert "leave --from-service out" in capsys.readouterr().err
+    assert "cannot be combined with --from-service" in capsys.readouterr().err
 
 
 def test_the_launcher_carries_the_licence_of_its_library():

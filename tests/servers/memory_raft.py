@@ -121,7 +121,7 @@ class MemoryRaft:
             if raft_id not in config:
                 return
             if raft_id == cluster.leader:
-                raise ChangeRefused(f"Cannot remove {raft_id}: it leads")
+                raise ChangeRefused(f"Cannot remove {raft_id}: that member is now the leader")
             one = cluster.nodes[raft_id]
             left = [other for other in cluster.voters() if other is not one]
             if config[raft_id] is RaftRole.VOTER and one.up:

@@ -103,7 +103,7 @@ def test_the_leader_is_not_removed(bench: RaftBench) -> None:
     before = control.observe(via)
     at = leader(before)
     assert at is not None
-    with pytest.raises(ChangeRefused, match="it leads"):
+    with pytest.raises(ChangeRefused, match="is now the leader"):
         control.remove(ids(before)[at], via)
     with pytest.raises((ChangeRefused, Transient)):
         control.remove(ids(before)[at], followers(bench))

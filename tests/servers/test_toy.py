@@ -77,9 +77,9 @@ def test_it_is_observed_and_judged_with_all_its_groups(file, replicas, decision)
 @pytest.mark.parametrize(
     ("capabilities", "reason"),
     [
-        ({}, "toy cannot remove a member"),
+        ({}, "toy does not support member removal"),
         ({"removal": True, "learners_at_a_time": 1}, "toy cannot move leadership"),
-        ({"removal": True, "automatic_promotion": True}, "toy promotes new nodes by itself"),
+        ({"removal": True, "automatic_promotion": True}, "toy promotes new nodes automatically"),
     ],
 )
 def test_its_capabilities_decide_whether_there_is_a_handover(file, capabilities, reason):

@@ -28,6 +28,7 @@ _ALARM = re.compile(r"(?:memberID:(\d+) +)?alarm:(\w+)")
 """The protobuf library of 3.7 writes one space or two, by a hash of the binary. The id 0 is left
 out: the alarm then is the whole cluster's."""
 _NO_ROOM = "has a NOSPACE alarm because its database exceeds --quota-backend-bytes"
+# Do not reword: the guard stores this in `earlier_alarms`, so new text would look like a new alarm.
 _REMEDIES = {
     "NOSPACE": "its space is used up; compact and defragment, then `etcdctl alarm disarm`",
     "CORRUPT": "its data differ from the others'; replace that member, then `etcdctl alarm disarm`",

@@ -63,8 +63,8 @@ def test_concurrent_writers_agree(world, name, monkeypatch):
 
 def test_errors_name_the_table(world, name):
     client = world.client("dynamodb")
-    with pytest.raises(Transient, match="in the table absent: ResourceNotFoundException"):
+    with pytest.raises(Transient, match=r"in DynamoDB table absent \(ResourceNotFoundException"):
         BootstrapTable(client, "absent").read()
     client.put_item(TableName=name, Item={"id": {"S": "bootstrap"}, "record": {"S": "{}"}})
-    with pytest.raises(Transient, match=f"{name} is no bootstrap record"):
+    with pytest.raises(Transient, match=f"record in DynamoDB table {name} is invalid"):
         BootstrapTable(client, name).read()

@@ -36,7 +36,7 @@ def test_an_api_that_never_answers_ends_the_call_in_time_and_says_so(
             config=patience.config(),
         )
         began = time.monotonic()
-        with pytest.raises(Transient, match="no reply from AWS to publish"):
+        with pytest.raises(Transient, match="AWS did not respond to publish"):
             Client(lambda: made).publish(Message="a", TopicArn="arn:aws:sns:us-east-1:1:t")
         took = time.monotonic() - began
         mute.setblocking(False)

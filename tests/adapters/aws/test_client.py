@@ -153,14 +153,16 @@ def test_a_strangers_answer_is_transient(
 def test_what_answered_is_quoted_and_not_at_length() -> None:
     with serving(lambda *_: PAGE) as url, pytest.raises(Transient) as raised:
         client("codedeploy", url).list_deployments()
-    assert "not AWS answered ListDeployments (HTTP 200, text/html: '<!DOCTYPE" in str(raised.value)
+    assert "ListDeployments did not come from AWS (HTTP 200, text/html: '<!DOCTYPE" in str(
+        raised.value
+    )
     assert len(str(raised.value)) < 300
 
 
 def test_a_command_prints_one_line() -> None:
     with (
         serving(lambda *_: PAGE) as url,
-        pytest.raises(ObservationFailed, match="something that is not AWS answered"),
+        pytest.raises(ObservationFailed, match="did not come from AWS"),
         readable_errors(Names("sample")),
     ):
         client("sts", url).get_caller_identity()
@@ -176,7 +178,7 @@ def test_an_answer_without_what_is_read_from_it_is_transient() -> None:
 def test_a_query_services_answer_without_its_wrapper_is_transient() -> None:
     with (
         serving(lambda *_: Reply(b"<PublishResponse/>")) as url,
-        pytest.raises(Transient, match="cannot be read"),
+        pytest.raises(Transient, match="cannot parse"),
     ):
         client("sns", url).publish(TopicArn="arn:aws:sns:us-east-1:1:t", Message="m")
 

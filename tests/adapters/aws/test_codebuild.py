@@ -73,9 +73,9 @@ def test_a_failed_build_names_its_phase_and_its_log() -> None:
 @pytest.mark.parametrize(
     ("status", "says"),
     [
-        ("STOPPED", "somebody stopped it"),
-        ("TIMED_OUT", "it took too long: 60 min"),
-        ("FAULT", "CodeBuild itself failed"),
+        ("STOPPED", "the build was stopped"),
+        ("TIMED_OUT", "the build timed out: 60 min"),
+        ("FAULT", "CodeBuild had an internal error"),
     ],
 )
 def test_a_build_that_ended_otherwise_says_how(status: str, says: str) -> None:
@@ -142,5 +142,5 @@ def test_a_running_build_tells_its_phase() -> None:
     build = {"buildStatus": "IN_PROGRESS", "currentPhase": "BUILD", "sourceVersion": "c"}
     seen = builds(batch_get_builds={"builds": [build]})[0].describe("b")
     assert (seen.running, seen.phase) == (True, "BUILD")
-    with pytest.raises(BuildFailed, match="knows no build b"):
+    with pytest.raises(BuildFailed, match="build b was not found"):
         builds(batch_get_builds={"builds": []})[0].describe("b")

@@ -34,14 +34,14 @@ def images(*allow: str) -> tuple[EcrImages, Api]:
 
 
 AS_PEOPLE_HAVE_THEM = {
-    "nginx": "no usable tag",
-    "nginx:1.27": "from the repository docker.io/library/nginx",
-    "public.ecr.aws/x/y:1.0": "from the repository public.ecr.aws/x/y",
+    "nginx": "no valid tag",
+    "nginx:1.27": "is in repository docker.io/library/nginx",
+    "public.ecr.aws/x/y:1.0": "is in repository public.ecr.aws/x/y",
     "111122223333.dkr.ecr.eu-west-1.amazonaws.com/app:7": "eu-west-1.amazonaws.com/app, but",
     "111122223333.dkr.ecr-fips.us-east-1.amazonaws.com/app:7": "",
     "111122223333.dkr-ecr.us-east-1.on.aws/app:7": "",
-    f"ghcr.io/o/r:sha-1@{OTHER}": "from the repository ghcr.io/o/r",
-    f"{OWN}:8": "is not in the repository app",
+    f"ghcr.io/o/r:sha-1@{OTHER}": "is in repository ghcr.io/o/r",
+    f"{OWN}:8": "was not found in repository app",
     "app:7": "docker.io/library/app",  # the service's own only where a request says it
 }
 
@@ -63,7 +63,7 @@ def test_what_serves_is_taken_or_refused_before_anything_starts(image: str, refu
 )
 def test_what_is_allowed_needs_its_digest(image: str) -> None:
     ours, api = images("docker.io/library/nginx", "public.ecr.aws/*", "ghcr.io/o/r")
-    with pytest.raises(InvalidRequest, match="name it with its digest"):
+    with pytest.raises(InvalidRequest, match=r"specify it as .*@sha256:"):
         ours.check(image)
     pinned = f"{image}@{OTHER}"
     ours.check(pinned)
@@ -168,7 +168,7 @@ def test_an_image_that_is_not_there_is_an_invalid_request(client: Any) -> None:
     ecr.create_repository(repositoryName="sample")
     images = EcrImages(ecr, f"{REGISTRY}/sample")
     for text in ("v9", "sha256:" + "9" * 64, f"{REGISTRY}/sample:v1"):
-        with pytest.raises(InvalidRequest, match="is not in the repository"):
+        with pytest.raises(InvalidRequest, match="was not found in repository"):
             images.resolve(text)
-    with pytest.raises(InvalidRequest, match="names no registry"):
+    with pytest.raises(InvalidRequest, match="has no registry"):
         images.resolve("other:v1")

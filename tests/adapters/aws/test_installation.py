@@ -15,7 +15,11 @@ from quorumshift.domain.errors import Transient
     ("answer", "nodes", "said"),
     [
         ({"errorType": Transient.__name__, "errorMessage": "no ecs.example"}, False, "NAT gateway"),
-        ({"errorMessage": "Task timed out after 50.00 seconds"}, False, "cannot reach AWS"),
+        (
+            {"errorMessage": "Task timed out after 50.00 seconds"},
+            False,
+            "cannot reach the AWS APIs",
+        ),
         ({"errorType": "MissingResource", "errorMessage": "no secret"}, True, "no secret"),
         ({"errorType": "MissingResource", "errorMessage": "no secret"}, False, ""),
     ],

@@ -34,16 +34,19 @@ def test_each_part_may_be_there_alone(written: dict[str, str]) -> None:
 @pytest.mark.parametrize(
     ("written", "said"),
     [
-        ({}, "has none of the keys; write some of ca, certificate, key, username, password, token"),
-        ({"user": "hunter2"}, "has none of the keys"),
+        (
+            {},
+            "has none of the expected keys; add .* ca, certificate, key, username, password, token",
+        ),
+        ({"user": "hunter2"}, "has none of the expected keys"),
         ({"certificate": "hunter2"}, "has certificate without key; add key, or remove both"),
         ({"ca": "PEM", "password": "hunter2"}, "has password without username"),
-        ({"ca": ["hunter2"]}, "has a ca that is not a string"),
-        ("hunter2", "holds no JSON object; write one with some of ca"),
+        ({"ca": ["hunter2"]}, "has a non-string value for ca"),
+        ("hunter2", "is not a JSON object; store a JSON object with one or more of the keys ca"),
     ],
 )
 def test_what_cannot_be_used_is_named_and_not_quoted(written: Any, said: str) -> None:
-    with pytest.raises(MissingResource, match=f"the nodes' secret etcd {said}") as caught:
+    with pytest.raises(MissingResource, match=f"the node credentials secret etcd {said}") as caught:
         read(written)
     assert "hunter2" not in "".join(traceback.format_exception(caught.value))
 

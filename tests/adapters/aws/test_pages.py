@@ -67,7 +67,7 @@ def test_a_list_without_an_end_ends() -> None:
     def operation(**_: Any) -> dict[str, Any]:
         return {"items": [], "nextToken": "the same"}
 
-    with pytest.raises(Transient, match="has not ended"):
+    with pytest.raises(Transient, match=r"returned more than \d+ pages"):
         list(every(operation, "items"))
 
 
@@ -257,5 +257,5 @@ def test_what_a_task_wrote_behind_an_empty_page_is_read() -> None:
 
 def test_a_log_without_an_end_ends() -> None:
     endless = ({"events": [], "nextForwardToken": f"f/{number}"} for number in range(10**6))
-    with pytest.raises(Transient, match="has not ended"):
+    with pytest.raises(Transient, match=r"returned more than \d+ pages"):
         log_of(endless).read("d-1")

@@ -36,10 +36,10 @@ def test_the_step_that_cannot_be_undone_is_not_sent_again_after_a_lost_reply(
     lambdas = Account(NAMES, "us-east-1", None).client("lambda")
     lambdas.meta.events.register("before-send", lose)
     function = RecoverFunction(lambdas, NAMES)
-    with pytest.raises(ObservationFailed, match="no reply"):
+    with pytest.raises(ObservationFailed, match="did not respond"):
         function.recover("2")
     assert len(sent) == 1
-    with pytest.raises(ObservationFailed, match="no reply"):
+    with pytest.raises(ObservationFailed, match="did not respond"):
         function.plan()
     assert sent[1:] == [b"{}"] * 3, "a plan changes nothing"
 

@@ -58,7 +58,8 @@ def test_another_product_is_refused_by_name(shared):
     kind = registry.server_kind(other)
     view = AutopilotRaft(kind, shared.port, Access(), kind.full_capabilities).observe(shared.voters)
     assert view.membership is Membership.UNKNOWN
-    assert f"not as a {kind.title} server does. Correct raft.dialect" in view.unsupported[0]
+    assert f"does not look like a {kind.title} server" in view.unsupported[0]
+    assert "Check raft.dialect" in view.unsupported[0]
 
 
 @pytest.mark.slow
@@ -126,7 +127,7 @@ def test_a_server_is_replaced_with_tls_and_the_least_rights(start, name, tmp_pat
         (refusal,) = bench.client(bench.access(token)).observe(via).unsupported
         assert bench.kind.rights in refusal
         assert token not in refusal if token else "is missing" in refusal
-    assert "only speaks TLS" in bench.client(Access()).observe(via).unsupported[0]
+    assert "TLS is required by" in bench.client(Access()).observe(via).unsupported[0]
     assert "not trusted" in bench.client(Access(tls=True)).observe(via).unsupported[0]
     leads = leader(bench.control.observe(via))
     with pytest.raises(SnapshotFailed, match="management token"):
@@ -200,9 +201,9 @@ def test_a_non_voter_is_a_voter_with_a_complaint_and_a_lone_leader_is_left_out(s
     assert {at: one.complaint for at, one in view.reports.items() if one.complaint} == {
         new: NO_VOTE
     }
-    with pytest.raises(Transient, match="no vote yet"):
+    with pytest.raises(Transient, match="not a voter yet"):
         bench.control.transfer(ids(view)[new], via)
-    with pytest.raises(ChangeRefused, match="cluster of its own"):
+    with pytest.raises(ChangeRefused, match="separate cluster"):
         bench.control.admit(lone, via)
     assert "different Raft clusters" in bench.control.observe([via[0], lone]).unknown[0]
 
@@ -217,8 +218,8 @@ def test_raft_check_changes_members_and_names_the_traps(start, name, capsys):
 
     page = " ".join(capsys.readouterr().out.split())
     assert code == 0, page
-    assert "leave_on_terminate is off" in page
-    assert f"{bench.spare(0)} is no member any more" in page
+    assert "leave_on_terminate is disabled" in page
+    assert f"{bench.spare(0)} is no longer a member" in page
     assert ("and back" in page) == (name == "nomad")
 
 
@@ -235,5 +236,6 @@ def test_a_nomad_that_skips_releases_is_unhealthy_and_the_others_are_not(start):
     view = bench.control.observe([*bench.voters, near, far])
 
     complaints = {at: one.complaint for at, one in view.reports.items() if one.complaint}
-    assert complaints == {far: "runs Nomad 1.11.3, more than two releases from 1.7.7 of the others"}
+    gap = "more than two releases away from the other servers (1.7.7)"
+    assert complaints == {far: f"runs Nomad 1.11.3, which is {gap}"}
     persist(bench, lambda: bench.control.transfer(ids(view)[near], bench.voters))

@@ -122,7 +122,7 @@ def test_keys_that_are_hidden_or_too_many_are_not_compared(start, monkeypatch):
         control = bench.client(bench.access(bench.token(LEAST["consul"] + more)))
         assert control.compare(bench.voters).agreement == expected
     monkeypatch.setattr("quorumshift.servers.autopilot.copies.MOST_BYTES", 4)
-    assert "lists more than" in control.compare(bench.voters).sentence
+    assert "returned more than" in control.compare(bench.voters).sentence
 
 
 @pytest.mark.slow

@@ -81,7 +81,7 @@ def test_a_removed_nomad_that_still_runs_is_named(start):
     gone = next(one for one in bench.voters if one != leader(view))
     persist(bench, lambda: bench.control.remove(ids(view)[gone], bench.voters))
     warnings = bench.control.observe(bench.voters).warnings
-    assert f"{gone} was removed from the cluster, and still runs" in warnings
+    assert f"{gone} was removed from the cluster but is still running" in warnings
 
 
 def test_a_server_that_asks_for_no_vote_is_not_promised_one(start):

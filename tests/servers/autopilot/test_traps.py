@@ -110,13 +110,16 @@ def observe(*reads, without=("transfer",), managed=True, **options):
 @pytest.mark.parametrize(
     ("answer", "refusal"),
     [
-        (status("1.6.10:"), "1.7 is the oldest supported"),
+        (status("1.6.10:"), "the oldest supported version is 1.7"),
         (status(protocol_version="2"), "raft_protocol = 3"),
-        (status("unknown"), "not as a Consul server does"),
-        (status(latest_configuration="[{Voter a}]"), "not as a Consul server does"),
-        (status(term=None), "not as a Consul server does"),
-        ({**status(), "Stats": {"consul": {"server": "false"}}}, "not as a Consul server does"),
-        (b"<html>", "not as a Consul server does"),
+        (status("unknown"), "does not look like a Consul server"),
+        (status(latest_configuration="[{Voter a}]"), "does not look like a Consul server"),
+        (status(term=None), "does not look like a Consul server"),
+        (
+            {**status(), "Stats": {"consul": {"server": "false"}}},
+            "does not look like a Consul server",
+        ),
+        (b"<html>", "does not look like a Consul server"),
     ],
 )
 def test_what_cannot_be_worked_with_is_refused_by_name(answer, refusal):

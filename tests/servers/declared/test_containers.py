@@ -134,12 +134,15 @@ def test_a_ping_is_not_drafted_as_ready_and_fails_doctor_in_an_older_file(file):
     account = one_service(ports=(7000,), healthCheck=PING)
     agent = {"name": "datadog", "image": "agent:7", "healthCheck": {"command": ["CMD", "health"]}}
     account.definitions["db"]["containerDefinitions"].append(agent)
-    assert "like a ping" in account.init(file, "main/db")[1]
+    assert "only checks that the process is running" in account.init(file, "main/db")[1]
     assert load(file).raft.options.ready_container == "ready"
     page = printed(account, file)[1]
     assert ("Replace YOUR_COMMAND" in page, "raft check" in page) == (True, False)
     file.write_text(file.read_text().replace('container = "ready"', 'container = "app"'))
-    assert "like a ping" in failed(account.doctor(file))["deployment/readiness"]
+    assert (
+        "only checks that the process is running"
+        in failed(account.doctor(file))["deployment/readiness"]
+    )
     file.write_text(file.read_text().replace('ready_container = "app"', 'ready = "/ping"'))
     assert "WARNING: /ping" in account.doctor(file)["deployment/readiness"]["seen"]
 

@@ -97,21 +97,21 @@ def client(node, credentials=NodeCredentials, **keys):
         ("/state#/status == green", ""),
         ("/ready\n/state#/ok = true", ""),
         ('/state unless list[?"a/b" > `2`]', ""),
-        ("/ready\n/busy", "answered 503"),
+        ("/ready\n/busy", "returned 503"),
         ("/state unless term > `0` && role", "with leader"),
-        ("/state unless misspelt", "finds nothing"),
-        ("/empty", "GET /empty answered 204"),
-        ("/busy#/status = green", "answered 503"),
+        ("/state unless misspelt", "matched nothing"),
+        ("/empty", "GET /empty returned 204"),
+        ("/busy#/status = green", "returned 503"),
         ("/state#/status = yellow", "#/status = green"),
-        ("/state#/list = true", "no single value"),
-        ("/state#/colour = green", "the answer has no 'colour'"),
-        ("/text#/status = green", "no JSON"),
-        ("/deep#/status = green", "no JSON"),
+        ("/state#/list = true", "an object or array"),
+        ("/state#/colour = green", "the response has no 'colour'"),
+        ("/text#/status = green", "not valid JSON"),
+        ("/deep#/status = green", "not valid JSON"),
         ("/huge#/status = green", "over 1,048,576 bytes"),
         ("/moved", "a redirect"),
-        ("/login", "perhaps for a login"),
+        ("/login", "may be a login form"),
         ("/secret", "raft.secret"),
-        ("/wrong", "an unknown path"),
+        ("/wrong", "unknown path"),
     ],
 )
 def test_a_node_is_ready_only_by_the_declared_answer(node, ready, complaint):
@@ -130,7 +130,7 @@ def test_a_node_that_does_not_answer_is_a_member_without_a_report(node):
     view = nodes.observe([node.address, silent])
     assert (len(view.members), [*view.reports]) == (2, [node.address])
     alone = nodes.observe([silent])
-    assert (alone.membership, "no connection" in alone.unknown[0]) == (Membership.UNKNOWN, True)
+    assert (alone.membership, "cannot connect" in alone.unknown[0]) == (Membership.UNKNOWN, True)
 
 
 def test_container_health_needs_no_request_and_no_secret(node):
@@ -174,7 +174,7 @@ def test_drain_goes_to_its_node_and_done_to_the_first_that_takes_it(node):
 
 @pytest.mark.parametrize(("path", "error"), [("/busy", Transient), ("/wrong", ChangeRefused)])
 def test_a_request_that_fails_is_named(node, path, error):
-    with pytest.raises(error, match=f"raft.declared.done: POST {path} answered"):
+    with pytest.raises(error, match=f"raft.declared.done: POST {path} returned"):
         client(node, ready="/ready", done=f"POST {path}").done([node.address])
 
 
@@ -223,7 +223,7 @@ def test_done_is_left_out_unless_its_condition_holds(node, ours, sent):
 
 def test_a_leader_hands_over_and_is_not_drained_while_it_leads(node):
     nodes = client(node, ready="/ready", leader="/state#/role = leader", handover="POST /empty")
-    assert nodes.observe([node.address]).reports[node.address].undrained == "still leads"
+    assert nodes.observe([node.address]).reports[node.address].undrained == "is still the leader"
     nodes.drain(node.address, [])
     assert node.asked[-1][:2] == ("POST", "/empty")
 
@@ -264,26 +264,26 @@ def check(node, tmp_path, capsys, table, *more):
 @pytest.mark.parametrize(
     ("table", "code", "said"),
     [
-        ('ready = "/ready"', 0, "GET /ready answered 200: ready"),
-        ('ready = "/ready"\nleader = "/state#/term = 2"', 0, "#/term = 1: it does not lead"),
-        ('ready = "/ready"\nspare = "/busy"', 4, "503: it must not stop now"),
-        ('ready = "/wrong"', 4, "GET /wrong answered 404, an unknown path"),
-        ('ready = "/state#/up = true"', 4, "the answer has no 'up'"),
+        ('ready = "/ready"', 0, "GET /ready returned 200: ready"),
+        ('ready = "/ready"\nleader = "/state#/term = 2"', 0, "#/term = 1: not the leader"),
+        ('ready = "/ready"\nspare = "/busy"', 4, "503: not safe to stop"),
+        ('ready = "/wrong"', 4, "GET /wrong returned 404, unknown path"),
+        ('ready = "/state#/up = true"', 4, "the response has no 'up'"),
         ('ready = "/moved"', 4, "a redirect"),
-        ('ready = "/login"', 4, "perhaps for a login"),
-        ('ready_container = "probe"', 4, "it was not tried"),
+        ('ready = "/login"', 4, "may be a login form"),
+        ('ready_container = "probe"', 4, "not tested"),
         ("", 1, "api.toml:3: raft.declared.ready is missing"),
-        ('ready = "ready"', 1, 'api.toml:4: raft.declared.ready must be like "/ready"'),
-        ('ready = "/state#/ok"', 1, "must say which value means yes"),
-        ('ready = "/state = green"', 1, "must be statuses"),
-        ('ready = "/state#/status != red"', 1, "can only list the values"),
-        ('ready = "/state unless ["', 1, "no JMESPath"),
+        ('ready = "ready"', 1, 'api.toml:4: raft.declared.ready must be a check such as "/ready"'),
+        ('ready = "/state#/ok"', 1, "must specify the expected value"),
+        ('ready = "/state = green"', 1, "must list HTTP status codes"),
+        ('ready = "/state#/status != red"', 1, "can only list passing values"),
+        ('ready = "/state unless ["', 1, "invalid JMESPath"),
         ('ready = "/ready"\nmembers = "/state#/term"', 4, "is alone"),
-        ('ready = "/ready"\nhandover = "POST /ready"', 1, "needs leader"),
-        ('ready = "/{id}"', 1, "has only an {address}"),
-        ('ready = "/ready"\ndrain = "POST /off"', 1, "needs done"),
-        ('ready = "/ready"\ndone = "/on"', 1, "must be like 'POST /drain'"),
-        ('ready = "/ready"\ndone = "POST /on {x"', 1, "not JSON"),
+        ('ready = "/ready"\nhandover = "POST /ready"', 1, "requires raft.declared.leader"),
+        ('ready = "/{id}"', 1, "raft.declared.id is not set. Set it, or use {address}"),
+        ('ready = "/ready"\ndrain = "POST /off"', 1, "requires raft.declared.done"),
+        ('ready = "/ready"\ndone = "/on"', 1, "must be a request such as 'POST /drain'"),
+        ('ready = "/ready"\ndone = "POST /on {x"', 1, "not valid JSON"),
     ],
 )
 def test_raft_check_shows_each_request_and_names_each_mistake(
@@ -295,7 +295,7 @@ def test_raft_check_shows_each_request_and_names_each_mistake(
 
 def test_a_ready_that_passes_for_any_path_gets_a_warning(node, tmp_path, capsys):
     node.otherwise = ANSWERS["/ready"]
-    assert "WARNING: GET /typo answered 200" in check(node, tmp_path, capsys, 'ready = "/typo"')[1]
+    assert "WARNING: GET /typo returned 200" in check(node, tmp_path, capsys, 'ready = "/typo"')[1]
 
 
 @pytest.mark.parametrize(("more", "sent"), [((), []), (["--change"], ["/empty", "/ready"])])
@@ -307,7 +307,7 @@ def test_raft_check_drains_only_with_change(node, tmp_path, capsys, more, sent):
 
 def test_raft_check_warns_of_a_container_beside_the_questions_that_it_tried(node, tmp_path, capsys):
     code, said = check(node, tmp_path, capsys, 'ready = "/ready"\nspare_container = "spare"')
-    assert (code, "WARNING: it was not tried" in said) == (0, True)
+    assert (code, "WARNING: not tested" in said) == (0, True)
 
 
 @pytest.mark.parametrize(

@@ -51,7 +51,7 @@ class ModelledNodes(Nodes):
             return answer, status, state
         response = self._server.world.api(json.loads(state))[path.partition("?")[0]]
         status = 200 if response else 503
-        answer = Answer(False, f"GET {path} answered {status}", fails=not response)
+        answer = Answer(False, f"GET {path} returned {status}", fails=not response)
         return answer, status, json.dumps(response).encode()
 
 
@@ -93,7 +93,7 @@ class Deployment(RollingWorld):
         (typesense, "pool", "claim to be the leader"),
         (typesense, "static", "claim to be the leader"),
         (rqlite, "static", "is alone"),
-        (zeebe, "static", "/actuator/health/status answered 503"),
+        (zeebe, "static", "/actuator/health/status returned 503"),
     ],
 )
 def test_a_node_that_reports_ready_without_joining_is_rolled_back(tmp_path, api, shape, reason):
@@ -132,4 +132,4 @@ def test_an_alarm_rolls_back_unless_the_data_was_migrated(tmp_path, api, shape, 
     upgrade = Deployment(tmp_path, api, shape, "bad:alarm@0", images)
     ending, _ = upgrade.outcome()
     assert (ending == "RolledBack") == (not converted)
-    assert (f"has opened the {converted}" in upgrade.notifications) == bool(converted)
+    assert (f"has already opened the {converted}" in upgrade.notifications) == bool(converted)

@@ -62,7 +62,7 @@ def test_a_file_without_a_new_key_only_gets_a_warning(name, key, file):
     account.init(file, ALL)
     failures = failed(account.doctor(file))
     file.write_text(re.sub(rf"(?m)^{key} = .*", "", file.read_text()))
-    assert "WARNING: it is outdated" in doctor(account, file)
+    assert "WARNING: your copy of the preset is outdated" in doctor(account, file)
     assert failed(account.doctor(file)) == failures
     assert "caught_up" not in as_stored(load(file)), "0.4.0 rejects unknown keys"
 

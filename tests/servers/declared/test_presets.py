@@ -39,7 +39,7 @@ def test_a_preset_loads_and_says_whether_it_has_run(name, file, capsys):
     assert Settings.read(settings.environment()) == settings
     untested = name not in (*NAMES, *SERVERS, "redis", "other")
     assert (presets.UNTESTED in file.read_text()) == untested
-    assert ("never run against" in capsys.readouterr().err) == untested
+    assert ("not been tested against" in capsys.readouterr().err) == untested
     rows = (ROOT / "README.md").read_text().lower().splitlines()
     assert any(name in row and "not run" in row for row in rows) == untested
 

@@ -175,15 +175,15 @@ def test_a_lone_green_node_is_set_aside_and_blue_is_seen_as_it_is() -> None:
     assert (seen.unknown, seen.membership) == ((), Membership.CONFIRMED)
     (alone,) = (node for node in seen.nodes if node.other_cluster)
     assert (alone.address, alone.role, alone.report) == ("10.0.0.4", RaftRole.LEARNER, None)
-    assert alone.other_cluster.startswith("started a cluster of its own")
+    assert alone.other_cluster.startswith("formed a separate cluster")
 
 
 def test_a_lone_blue_node_beside_a_cluster_of_green_ones_is_a_doubt() -> None:
     """That is what a service of one looks like beside green nodes that found each other."""
     green = [Etcd(at, "2", Colour.GREEN) for at in ADDRESSES[3:]]
     (doubt,) = look(Told([BLUE[0], *green])).unknown
-    assert doubt.startswith("10.0.0.1 started a cluster of its own")
-    assert "It is unclear which cluster is the service's" in doubt
+    assert doubt.startswith("10.0.0.1 formed a separate cluster")
+    assert "Cannot determine which cluster belongs to this service" in doubt
 
 
 def test_a_learner_of_the_service_is_no_lone_node() -> None:
@@ -200,4 +200,4 @@ def test_one_voter_that_refuses_our_user_counts_as_silent() -> None:
     assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
     assert set(view.reports) == set(ADDRESSES[:2])
     everybody = [replace(one, refuses=True) for one in (*others, last)]
-    assert "asked for a user" in Told(everybody).observe(ADDRESSES[:3]).unsupported[0]
+    assert "authentication is enabled" in Told(everybody).observe(ADDRESSES[:3]).unsupported[0]

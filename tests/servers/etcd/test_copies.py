@@ -88,7 +88,7 @@ def test_a_member_that_lost_writes_is_odd_with_and_without_load(etcd, capsys):
     code = main(["raft", "check", "--dialect", "etcd", *(f"{at}:{CLIENT}" for at in etcd.voters)])
     page = " ".join(capsys.readouterr().out.split())
     assert code == 4
-    assert f"FAIL copies: The copy of {odd} differs" in page
+    assert f"FAIL copies: The data on {odd} differs" in page
     assert "`quorumshift replace`" in page
 
 

@@ -56,7 +56,7 @@ def test_a_learner_and_a_voter_elsewhere_stay_and_stop_every_change(etcd: EtcdBe
     assert {node.address for node in seen.nodes} == set(etcd.voters)
     (told,) = seen.unknown
     assert told.startswith(
-        f"{other} learns outside the service, and this Raft takes no more than 1"
+        f"{other} is a learner outside this service, and the server's learner limit is 1"
     )
     roomy = wired(replace(SETTINGS, raft_max_learners=2))
     look = Observer(Tasks(etcd.voters), roomy, SystemClock(), Policy()).observe
@@ -67,7 +67,7 @@ def test_a_learner_and_a_voter_elsewhere_stay_and_stop_every_change(etcd: EtcdBe
     members = {one.address: one.raft_id for one in etcd.control.observe(etcd.voters).members}
     until(etcd, "its vote", lambda: tries(etcd.control.promote, members[other]))
     (told,) = observer.observe(None).unknown
-    assert told.startswith(f"{other} votes and answers, but is no task of the service")
+    assert told.startswith(f"{other} is an active voter but is not one of this service's tasks")
 
 
 @pytest.mark.parametrize(("takes", "end"), [("2", Colour.GREEN), ("1", Colour.BLUE)])

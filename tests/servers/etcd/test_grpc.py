@@ -25,7 +25,7 @@ from tests.servers.etcd.test_security import credentials, seen_by
 
 pytestmark = pytest.mark.extended
 
-ADVICE = "Set raft.grpc = true, and deploy the stacks again."
+ADVICE = "Set raft.grpc = true, and redeploy the stacks."
 
 
 def over_grpc(known: NodeCredentials) -> EtcdClient:
@@ -37,7 +37,7 @@ def test_an_etcd_without_its_gateway(tmp_path: Path) -> None:
     with one_etcd(tmp_path / "etcd", enable_grpc_gateway="false") as bench:
         until(bench, "it", lambda: raft.observe(bench.voters).membership is Membership.CONFIRMED)
         (limit,) = bench.control.observe(bench.voters).unsupported
-    assert limit.startswith("The nodes have no JSON gateway")
+    assert limit.startswith("etcd's JSON gateway is not enabled")
     assert limit.endswith(ADVICE)
 
 
@@ -47,7 +47,7 @@ def test_a_certificate_that_names_the_user(secured_etcd: EtcdBench) -> None:
     bench = secured_etcd
     known = credentials(bench, common_name="root")
     (limit,) = seen_by(bench, known).unsupported
-    assert limit.endswith(f"has a common name. {ADVICE}")
+    assert limit.endswith(f"have a common name. {ADVICE}")
     persist(bench, lambda: EtcdRaft(over_grpc(known)).admit(bench.spare(0), bench.voters))
     *lost, left = bench.voters
     for address in lost:
@@ -70,7 +70,7 @@ def test_a_certificate_that_names_a_reader_is_refused(tmp_path: Path) -> None:
         reader = over_grpc(credentials(bench, common_name="reader"))
         (limit,) = EtcdRaft(reader, 30).observe(bench.voters).unsupported
     assert "permission denied" in limit
-    assert "the role root" in limit
+    assert "the root role" in limit
 
 
 @pytest.mark.slow
@@ -100,4 +100,4 @@ def test_something_else_on_the_port_is_a_silent_node(says: bytes) -> None:
     block = take_block()
     with contextlib.closing(block.lock), listening(block.task(0), talk):
         view = EtcdRaft(EtcdClient(CLIENT, grpc=True)).observe([block.task(0)])
-    assert "no usable answer on port 2379" in view.unknown[0]
+    assert "no valid response on port 2379" in view.unknown[0]

@@ -44,7 +44,7 @@ def test_a_real_etcd_passes_the_trial(tmp_path):
         (GRPC, b"\x08\x02", False, "not SERVING"),
         (GRPC | {"grpc-status": "14"}, None, False, "UNAVAILABLE"),
         ({":status": "404", "grpc-status": "12"}, None, False, "UNIMPLEMENTED"),
-        ({":status": "464"}, None, False, "but with HTTP 464"),
+        ({":status": "464"}, None, False, "(HTTP 464)"),
     ],
 )
 def test_through_a_listener(tmp_path, monkeypatch, headers, message, ok, said):

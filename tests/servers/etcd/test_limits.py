@@ -81,7 +81,7 @@ def test_a_cluster_whose_space_is_used_up_is_no_healthy_one(tmp_path: Path) -> N
     assert seen.membership is Membership.CONFIRMED
     for verdict in (assess(seen, POLICY), termination_guard(seen, Colour.GREEN, POLICY)):
         assert verdict.decision is Decision.ABORT
-        assert "does not take every write: alarm NOSPACE of member" in verdict.sentence
+        assert "is rejecting some writes: alarm NOSPACE of member" in verdict.sentence
         assert "etcdctl alarm disarm" in verdict.sentence
 
 
@@ -104,7 +104,7 @@ def test_authentication_is_told_by_a_read_that_leaves_nothing_behind(tmp_path: P
             bench.control.admit(bench.spare(0), bench.voters)
 
     (limit,) = view.unsupported
-    assert limit.startswith(f"{bench.voters[0]} asked for a user: authentication is on")
+    assert limit.startswith(f"etcd authentication is enabled on {bench.voters[0]},")
     seen = joined(view, *bench.voters)
     assert assess(seen, POLICY).decision is Decision.ABORT
     found = plan(seen, goal_for(seen, Colour.BLUE), bench.control.dialect, POLICY)
@@ -136,7 +136,7 @@ def test_a_user_who_may_read_every_key_but_is_no_root_is_refused(
         assert root.observe(bench.voters).reports == before, "later looks add nothing to the log"
         (limit,) = raft("app").observe(bench.voters).unsupported
     assert "permission denied" in limit
-    assert "give the user the role root" in limit
+    assert "grant the user the root role" in limit
 
 
 @pytest.mark.slow
@@ -153,7 +153,7 @@ def test_a_listener_that_speaks_tls_alone_is_called_that(tmp_path: Path) -> None
         until(bench, "it", lambda: bool(bench.control.observe(bench.voters).unsupported))
         view = bench.control.observe(bench.voters)
     (limit,) = view.unsupported
-    assert limit.startswith(f"{bench.voters[0]} only speaks TLS")
+    assert limit.startswith(f"TLS is required by {bench.voters[0]},")
     assert "raft.tls" in limit
     assert assess(joined(view, *bench.voters), POLICY).decision is Decision.ABORT
 
@@ -169,7 +169,7 @@ def test_a_real_server_is_judged_by_the_version_that_it_tells(tmp_path: Path, gr
     verdict = assess(joined(view, *bench.voters), POLICY)
     if version.startswith("3.4."):
         assert (view.membership, verdict.decision) == (Membership.LOCAL, Decision.ABORT)
-        assert f"below 3.5: {bench.voters[0]} ({version})" in verdict.sentence
+        assert f"older than 3.5: {bench.voters[0]} ({version})" in verdict.sentence
     else:
         assert (view.membership, verdict.decision) == (Membership.CONFIRMED, Decision.PROCEED)
 
@@ -206,7 +206,7 @@ def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> No
     with told("http://{at}:2380", version=version) as (address, view):
         assert view.membership is Membership.LOCAL
         (limit,) = view.unsupported
-        assert f"below 3.5: {address} ({version or 'it reported none'})" in limit
+        assert f"older than 3.5: {address} ({version or 'unknown version'})" in limit
         assert assess(joined(view, address), POLICY).decision is Decision.ABORT
 
 
@@ -249,4 +249,7 @@ def test_members_that_are_listed_by_name_are_found_where_they_answer() -> None:
             ("node-2.internal", None, RaftRole.VOTER),
         ]
         (doubt,) = seen.unknown
-        assert "Member 2 is listed at 'node-2.internal', which is not an IP address" in doubt
+        assert (
+            "Member 2 did not respond. It is listed at 'node-2.internal', "
+            "which is not an IP address" in doubt
+        )

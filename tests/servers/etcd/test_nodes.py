@@ -138,14 +138,14 @@ def etcd_error(status: int, code: int, message: str) -> Talk:
     ("status", "message", "error", "advice"),
     [
         (503, "etcdserver: unhealthy cluster", Transient, "5 s"),
-        (503, "etcdserver: request timed out", Transient, "Look again"),
-        (503, "etcdserver: leader changed", Transient, "Look again"),
-        (429, "etcdserver: too many requests", Transient, "Look again"),
+        (503, "etcdserver: request timed out", Transient, "and retry"),
+        (503, "etcdserver: leader changed", Transient, "and retry"),
+        (429, "etcdserver: too many requests", Transient, "and retry"),
         (
             400,
             "etcdserver: re-configuration failed due to not enough started members",
             Transient,
-            "without a name",
+            "the unnamed member",
         ),
         (400, "etcdserver: too many learner members in cluster", ChangeRefused, "learner first"),
         (401, "etcdserver: permission denied", ChangeRefused, "log"),
@@ -160,7 +160,7 @@ def test_not_yet_and_no_are_told_apart(
         pytest.raises(error, match=advice) as raised,
     ):
         EtcdRaft(timeout=PATIENT).admit("10.1.2.3", [address])
-    assert f"Cannot admit 10.1.2.3 as a learner: {address}" in str(raised.value)
+    assert f"Cannot add 10.1.2.3 as a learner: {address}" in str(raised.value)
     assert message in str(raised.value)
 
 
@@ -300,9 +300,9 @@ def test_two_members_on_one_address_are_counted_twice(etcd: EtcdBench) -> None:
     verdict = assess(seen, Policy())
     assert (len(verdict.evidence.voters), verdict.evidence.quorum) == (4, 3)
     assert [node.task for node in seen.voters].count(None) == 1
-    assert f"are listed at the same address, {etcd.voters[2]}" in verdict.sentence
+    assert f"have the same address, {etcd.voters[2]}" in verdict.sentence
     assert verdict.decision is Decision.ABORT
-    assert "1 of 4 voters does not answer" in verdict.sentence
+    assert "1 of 4 voters did not respond" in verdict.sentence
 
 
 def settings(dialect: str) -> Settings:
@@ -320,5 +320,5 @@ def test_the_dialect_is_chosen_by_name(block: Block) -> None:
     with listening(block.task(0), talk), pytest.raises(Transient):
         raft.admit("10.1.2.3", [block.task(0)])
     assert {"peerURLs": ["http://10.1.2.3:12380"], "isLearner": True} in told
-    with pytest.raises(InvalidConfiguration, match=r"'zab' is not known; allowed: etcd"):
+    with pytest.raises(InvalidConfiguration, match=r"unknown .*'zab' \(valid values: etcd"):
         wired(settings("zab"))

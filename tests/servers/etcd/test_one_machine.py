@@ -85,11 +85,15 @@ def test_one_address_with_three_ports(laptop, capsys, monkeypatch):
         code, page = check(*more)
         assert (code, f"127.0.0.1:{laptop.clients[2]}" in page) == (0, True), page
     code, page = check("--change", named=2)
-    assert (code, "not named, but members" in page, "moved to" in page) == (4, True, False), page
+    assert (code, "members that you didn't pass" in page, "transferred to" in page) == (
+        4,
+        True,
+        False,
+    ), page
 
     spare = ("--change", "--patience", "45", "--spare", laptop.urls[3], "--peer-port")
     code, page = check(*spare, str(laptop.peers[1]))
-    assert (code, f"of the member 127.0.0.1:{laptop.clients[1]}" in page) == (2, True), page
+    assert (code, f"used by member 127.0.0.1:{laptop.clients[1]}" in page) == (2, True), page
 
     promote = EtcdRaft.promote
 

@@ -36,8 +36,8 @@ def test_the_command_gets_in_as_the_functions_do(
         user, named = bench.authority.credentials(**ROOT_USER), bench.authority.credentials("root")
         assert "OK member list: confirmed" in page(user)
         assert "OK member list: confirmed" in page(named, "--grpc")
-        assert "(Here: add --grpc.)" in page(named)
-        assert "(Here: give the secret with" in page(bench.authority.credentials())
+        assert "(For this command, add --grpc.)" in page(named)
+        assert "(For this command, pass the secret with" in page(bench.authority.credentials())
         assert "not valid for 'etcd.example'" in page(user, "--tls-name", "etcd.example")
 
 
@@ -82,11 +82,11 @@ def test_a_read_replica_needs_room_as_in_a_deployment(
         monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
         refused = page()
         assert "FAIL handover" in refused
-        assert "this Raft takes no more than 1 at a time" in refused
-        assert "takes no more" not in page("--max-learners", "2")
+        assert "the server's learner limit is 1" in refused
+        assert "learner limit" not in page("--max-learners", "2")
 
 
 @pytest.mark.parametrize("options", ["--max-learners 2", "--dialect etcd --max-learners 0"])
 def test_max_learners_is_a_number_of_etcd(options: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["raft", "check", "127.0.0.1", *options.split()]) == 2
-    assert "--max-learners needs" in capsys.readouterr().err
+    assert "--max-learners must be at least 1" in capsys.readouterr().err

@@ -79,11 +79,11 @@ def test_what_is_wrong_with_user_or_certificates_is_said(secured_etcd: EtcdBench
     nobody = seen_by(bench, credentials(bench))
     (limit,) = nobody.unsupported
     assert f"{first}, " in limit
-    assert "asked for a user: authentication is on" in limit
+    assert "etcd authentication is enabled on" in limit
 
     wrong = {**ROOT_USER, "password": "hunter2"}
     (limit,) = seen_by(bench, credentials(bench, **wrong)).unsupported
-    assert "refused the user of the nodes' secret (raft.secret): 'etcdserver: auth" in limit
+    assert "rejected the credentials in raft.secret: 'etcdserver: auth" in limit
     assert "hunter2" not in limit
     client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **wrong), tls=True))
     with pytest.raises(ChangeRefused, match="authentication failed"):
@@ -92,7 +92,7 @@ def test_what_is_wrong_with_user_or_certificates_is_said(secured_etcd: EtcdBench
     known = credentials(bench, **ROOT_USER)
     (limit,) = seen_by(bench, replace(known, ca="")).unsupported
     assert limit.startswith(f"{first}: its certificate is not trusted: ")
-    assert "The key ca in the nodes' secret" in limit
+    assert 'The "ca" key in raft.secret' in limit
     (limit,) = seen_by(bench, known, name="etcd.example").unsupported
     assert "etcd.example" in limit
     assert "raft.tls_name" in limit
@@ -112,7 +112,7 @@ def test_a_node_that_does_not_say_whether_it_takes_our_user_does_not_take_it(
 
     monkeypatch.setattr(json_http, "post", slow)
     (limit,) = seen_by(bench, credentials(bench, username="root", password="other")).unsupported
-    assert "Correct username and password" in limit
+    assert "Check the secret's username and password" in limit
 
 
 @pytest.mark.slow
@@ -145,7 +145,7 @@ def test_without_a_quorum_no_node_waits_for_the_sign_in_at_another(
 def test_a_plain_etcd_is_said_not_to_speak_tls(etcd: EtcdBench) -> None:
     view = EtcdRaft(EtcdClient(CLIENT, Access(tls=True))).observe(etcd.voters)
     assert view.membership is Membership.UNKNOWN
-    assert "port 2379 was closed, as if it did not speak TLS" in view.unknown[0]
+    assert "port 2379 closed the connection and may not be using TLS" in view.unknown[0]
 
 
 @pytest.mark.slow
@@ -168,8 +168,8 @@ def test_a_function_finds_everything_in_the_secret(secured_etcd: EtcdBench) -> N
 @pytest.mark.parametrize(
     ("code", "status", "unknown", "limits"),
     [
-        ("ResourceNotFoundException", 400, "No node was asked.", 1),
-        ("InternalServiceError", 500, "No node was asked: AWS could not serve", 0),
+        ("ResourceNotFoundException", 400, "Could not query the nodes.", 1),
+        ("InternalServiceError", 500, "Could not query the nodes: AWS could not complete", 0),
     ],
 )
 def test_a_secret_that_cannot_be_read_is_told(
@@ -215,7 +215,7 @@ def test_what_is_known_is_used_while_aws_does_not_answer(monkeypatch: pytest.Mon
 def test_certificates_that_are_none_are_told_and_not_quoted() -> None:
     client = EtcdClient(CLIENT, Access(lambda: NodeCredentials(ca="hunter2"), tls=True))
     (limit,) = EtcdRaft(client).observe(["127.0.0.1"]).unsupported
-    assert "the certificates in the nodes' secret (raft.secret) cannot be used" in limit
+    assert "cannot load the certificates in raft.secret" in limit
     assert "hunter2" not in limit
 
 

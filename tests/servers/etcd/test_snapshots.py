@@ -127,10 +127,10 @@ def test_the_newest_is_found_and_read_piece_by_piece(etcd: EtcdBench, s3: Any) -
 
 
 def test_what_cannot_be_read_is_named(s3: Any) -> None:
-    with pytest.raises(SnapshotFailed, match=r"s3://nobodys cannot be read: .*NoSuchBucket"):
+    with pytest.raises(SnapshotFailed, match=r"cannot read s3://nobodys: .*NoSuchBucket"):
         SnapshotBucket(s3, "nobodys").newest()
     gone = f"s3://{BUCKET}/gone.db"
-    with pytest.raises(SnapshotFailed, match=f"{gone} cannot be read: .*NoSuchKey"):
+    with pytest.raises(SnapshotFailed, match=f"cannot read {gone}: .*NoSuchKey"):
         list(SnapshotBucket(s3, BUCKET).read(gone))
 
 
@@ -147,7 +147,9 @@ def test_what_is_not_whole_is_not_kept(etcd: EtcdBench, s3: Any) -> None:
 
 
 def test_a_bucket_that_refuses_is_named_and_not_tried_again(s3: Any) -> None:
-    with pytest.raises(SnapshotFailed, match=r"S3 refused s3://nobodys/one\.db: .*NoSuchBucket"):
+    with pytest.raises(
+        SnapshotFailed, match=r"could not save the snapshot to s3://nobodys/one\.db: .*NoSuchBucket"
+    ):
         SnapshotBucket(s3, "nobodys").save("one.db", [b"data"])
 
 
@@ -167,7 +169,7 @@ def test_the_function_saves_what_the_leader_has(
     assert objects(s3) == ["2026-12-21/release-42.db"]
     s3.delete_object(Bucket=BUCKET, Key="2026-12-21/release-42.db")
     assert save_snapshot.handler({**event, "address": address}, context) == saved
-    with pytest.raises(Transient, match=r"10\.9\.9\.9 is no voter of the Raft cluster"):
+    with pytest.raises(Transient, match=r"10\.9\.9\.9 is not a voter in the Raft cluster"):
         save_snapshot.handler({**event, "address": "10.9.9.9"}, context)
 
 
@@ -185,10 +187,10 @@ def message(blob: bytes, left: int = 0) -> bytes:
     [
         (message(DATA[:600], 400), "600 of 1,032 bytes"),
         (message(DATA[:600], 400) + message(DATA[600:]), "1,000 of 1,032 bytes"),
-        (message(DATA) + message(b"x" * 32), "does not match its hash"),
+        (message(DATA) + message(b"x" * 32), "checksum does not match"),
         (b'{"error": {"message": "no space"}}\n', "no space"),
         (b"", "0 of 0 bytes"),
-        (b"<html>", "no usable answer"),
+        (b"<html>", "no valid response"),
     ],
 )
 def test_what_is_not_all_of_the_data_is_no_snapshot(address: str, body: bytes, says: str) -> None:
@@ -208,7 +210,7 @@ def test_what_takes_too_long_is_not_tried_again(address: str) -> None:
         connection.sendall(b"HTTP/1.1 200 X\r\nContent-Length: 9999\r\n\r\n" + message(DATA, 5))
         connection.recv(1)  # until the other side has had enough
 
-    too_slow = pytest.raises(SnapshotFailed, match="had not sent all its data after 1 s")
+    too_slow = pytest.raises(SnapshotFailed, match=r"download from .* timed out after 1 s")
     with listening(address, slowly), too_slow:
         list(SOURCE.snapshot(address, 1))
 

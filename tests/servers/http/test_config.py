@@ -41,20 +41,20 @@ def test_all_but_the_cluster_must_be_of_one_answer() -> None:
     assert api(cluster="/other#/x", term="/admin/state#/x").gaps() == ()
     for key in ("id", "term", "leader", "last_index", "applied_index", "members", "committed"):
         (gap,) = api(**{key: "/other#/x"}).gaps()
-        assert gap.startswith(f"`{key}` not in the answer of `status`")
+        assert gap.startswith(f"`{key}` must be in the `status` response")
 
 
 @pytest.mark.parametrize(
     ("key", "text", "said"),
     [
         ("status", "http://elsewhere/", "must be a path"),
-        ("term", "/raft/term", 'must be like "#/raft/term"'),
-        ("term", "#/a~2", "must be like"),
-        ("member_id", "/nodes#/id", "must be a pointer into one member"),
-        ("remove", "GET /remove/{id}", "must be like 'POST"),
-        ("remove", "DELETE /peer/{name}", "must be like 'POST"),
-        ("transfer", "POST /step-down", "must say which node is meant"),
-        ("admit", 'POST /join {"at": {address}}', "has a body that is not JSON"),
+        ("term", "/raft/term", 'must be a JSON pointer, such as "#/raft/term"'),
+        ("term", "#/a~2", "must be a JSON pointer"),
+        ("member_id", "/nodes#/id", "must be a JSON pointer within a member entry"),
+        ("remove", "GET /remove/{id}", "must be a request, such as 'POST"),
+        ("remove", "DELETE /peer/{name}", "must be a request, such as 'POST"),
+        ("transfer", "POST /step-down", "must identify the node"),
+        ("admit", 'POST /join {"at": {address}}', "body that is not valid JSON"),
         ("never", "200", "must be HTTP statuses"),
     ],
 )

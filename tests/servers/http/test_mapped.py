@@ -96,12 +96,12 @@ def test_known_apis_are_read_and_never_changed(
     nodes.play(name)
     found = checked(nodes, name, capsys)
     assert found["members"] == f"ok {', '.join(nodes.at)}"
-    assert found["voters"] == f"ok {', '.join(nodes.at[:3])}, which no quorum can confirm"
-    assert found["leader"] == f"ok the nodes name {nodes.at[0]}"
-    assert found["health"] == "skip because this API tells too little"
-    assert found["handover"].startswith("ng no `")
-    assert "no `promote`: new nodes vote before anybody has tried them" in found["handover"]
-    assert found["leadership"] == "skip because no change through this API is safe"
+    assert found["voters"] == f"ok {', '.join(nodes.at[:3])} (not confirmed by a quorum)"
+    assert found["leader"] == f"ok the nodes report {nodes.at[0]} as the leader"
+    assert found["health"] == "skip because this API doesn't report enough information"
+    assert found["handover"].startswith("ng without `")
+    assert "without `promote`, new nodes either vote before they are tested" in found["handover"]
+    assert found["leadership"] == "skip because this API can't change the membership safely"
     assert nodes.sent == []
 
 
@@ -116,7 +116,7 @@ def test_static_members_are_confirmed_by_a_quorum_and_never_changed(
     )
     view = raft.observe(nodes.at)
     assert (view.membership, view.unknown) == (Membership.CONFIRMED, ())
-    with pytest.raises(ChangeRefused, match="only read"):
+    with pytest.raises(ChangeRefused, match="read-only"):
         raft.remove(view.members[1].raft_id, nodes.at)
     assert nodes.sent == []
     del nodes.says[nodes.at[1]], nodes.says[nodes.at[2]]
@@ -132,20 +132,20 @@ def test_nodes_without_a_leader_are_noticed(
         nodes.says[address]["/v1/agent/self"]["Stats"]["consul"]["leader_addr"] = ""
     said = checked(nodes, "consul", capsys)["leader"]
     assert said.startswith("ng ")
-    assert said.endswith("nobody")
+    assert said.endswith("no nodes")
 
 
 def test_the_table_of_another_api_names_the_path(
     nodes: Nodes, capsys: pytest.CaptureFixture[str]
 ) -> None:
     nodes.play("consul")
-    assert "answered 404 '' to GET /v1/sys/leader" in checked(nodes, "vault", capsys)["status"]
+    assert "returned 404 '' for GET /v1/sys/leader" in checked(nodes, "vault", capsys)["status"]
 
 
 def test_a_file_without_the_table_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
     file = ROOT / "examples" / "http" / "quorumshift.toml"
     assert main(["raft", "check", "127.0.0.1", "--api", str(file)]) == 2
-    assert "a file with [raft.http]" in capsys.readouterr().err
+    assert "a file with a [raft.http] table" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -188,7 +188,7 @@ def test_a_learner_whose_false_is_left_out_can_be_removed(
     del state["config"]["peers"][1]["voter"]
     view = mapped().observe(nodes.at)
     assert [one.role for one in view.members] == [RaftRole.VOTER, RaftRole.LEARNER]
-    with pytest.raises(Transient, match="does not show it"):
+    with pytest.raises(Transient, match="change is not visible"):
         mapped().remove("1", nodes.at)
     assert nodes.sent == [(nodes.at[0], "/admin/peer?node=1", None)]
 
@@ -210,18 +210,18 @@ def test_what_is_left_out_is_false_only_beside_a_true(
 
 def test_an_unknown_role_is_not_guessed(nodes: Nodes, state: dict[str, Any]) -> None:
     state["config"]["peers"][1]["voter"] = "Witness"
-    assert "member_votes points at 'witness'" in mapped().why_unreachable(nodes.at[0])
+    assert "member_votes points to 'witness'" in mapped().why_unreachable(nodes.at[0])
 
 
 @pytest.mark.usefixtures("state")
 @pytest.mark.parametrize(
     ("status", "error", "said"),
     [
-        (200, Transient, "does not show it"),
+        (200, Transient, "change is not visible"),
         (409, Transient, "409"),
         (400, ChangeRefused, "400"),
-        (403, ChangeRefused, "Correct the token"),
-        (404, ChangeRefused, "Correct raft.http.remove"),
+        (403, ChangeRefused, "Check the token"),
+        (404, ChangeRefused, "Fix raft.http.remove"),
     ],
 )
 def test_a_change_that_does_not_show_is_not_made(
@@ -235,7 +235,7 @@ def test_a_change_that_does_not_show_is_not_made(
 
 def test_an_address_that_two_members_have_names_nobody(nodes: Nodes, state: dict[str, Any]) -> None:
     state["config"]["peers"][1]["url"] = nodes.at[0]
-    with pytest.raises(ChangeRefused, match="another member has the address"):
+    with pytest.raises(ChangeRefused, match="another member also has the address"):
         mapped(remove="DELETE /peer/{address}").remove("1", nodes.at)
     assert nodes.sent == []
 
@@ -243,12 +243,12 @@ def test_an_address_that_two_members_have_names_nobody(nodes: Nodes, state: dict
 @pytest.mark.usefixtures("state")
 def test_a_new_node_is_asked_for_its_id(nodes: Nodes) -> None:
     raft, new = mapped(admit='POST /join {"node": {id}}'), nodes.at[2]
-    with pytest.raises(Transient, match="does not report its id"):
+    with pytest.raises(Transient, match="did not report its ID"):
         raft.admit(new, nodes.at)
     nodes.says[new] = {STATE: {"node": "five"}}
     with pytest.raises(ChangeRefused, match="in quotes"):
         raft.admit(new, nodes.at)
     nodes.says[new] = {STATE: {"node": 5}}
-    with pytest.raises(Transient, match="does not show it"):
+    with pytest.raises(Transient, match="change is not visible"):
         raft.admit(new, nodes.at)
     assert nodes.sent == [(nodes.at[0], "/join", {"node": 5})]

@@ -73,7 +73,7 @@ def confirmed(start: Start, *others: Any) -> tuple[RaftView, list[str]]:
 def test_a_leader_that_would_remove_itself_is_not_asked(start: Start) -> None:
     """These nodes say 200 to everything."""
     _, where = confirmed(start)
-    with pytest.raises(ChangeRefused, match="it leads"):
+    with pytest.raises(ChangeRefused, match="is now the leader"):
         HttpRaft(PORT, timeout=PATIENCE).remove("1", where)
 
 
@@ -117,8 +117,8 @@ def test_who_does_not_know_us_says_so_without_json(start: Start) -> None:
     where = [start(one, (401, None)) for one in (1, 2, 3)]
     view = HttpRaft(PORT, timeout=PATIENCE).observe(where)
     assert view.membership is Membership.UNKNOWN
-    assert "Correct the token in the nodes' secret (raft.secret)" in view.unsupported[0]
-    with pytest.raises(ChangeRefused, match="Correct the token"):
+    assert "Check the token in raft.secret" in view.unsupported[0]
+    with pytest.raises(ChangeRefused, match="Check the token"):
         HttpRaft(PORT, timeout=PATIENCE).remove("1", where)
 
 
@@ -126,7 +126,7 @@ def test_a_token_that_no_header_may_have_is_not_quoted(start: Start) -> None:
     """A secret that was written with an editor."""
     known = NodeCredentials(token="s3cret\n")  # a test's
     view = HttpRaft(PORT, Access(lambda: known), PATIENCE).observe([start(1, status(1, "1"))])
-    assert "the token has characters that no header may have" in view.unknown[0]
+    assert "the token contains characters that are not allowed in an HTTP header" in view.unknown[0]
     assert "s3cret" not in f"{view}"
 
 
@@ -143,16 +143,16 @@ def test_a_token_that_a_node_repeats_is_not_quoted(start: Start, as_object: bool
 
 
 def test_no_is_no_whatever_the_body(start: Start) -> None:
-    with pytest.raises(ChangeRefused, match="a final refusal"):
+    with pytest.raises(ChangeRefused, match="a permanent rejection"):
         HttpRaft(PORT, timeout=PATIENCE).promote("9", [start(1, (409, None))])
 
 
 @pytest.mark.parametrize(
     ("groups", "role", "decision", "said"),
     [
-        (1, "voter", Decision.PROCEED, "3 of 3 voters are healthy"),
-        (2, "voter", Decision.ABORT, "There are several Raft groups on {last}. "),
-        (1, "witness", Decision.ABORT, "{last} is a witness: it votes without the data"),
+        (1, "voter", Decision.PROCEED, "3 of 3 voters healthy"),
+        (2, "voter", Decision.ABORT, "Found multiple Raft groups on {last}. "),
+        (1, "witness", Decision.ABORT, "{last} is a witness (a voter that stores no data)"),
     ],
 )
 def test_several_groups_and_a_witness_are_refused(

@@ -32,9 +32,9 @@ def test_what_is_wrong_with_user_or_certificates_is_said(start, release):
 
     for raft, says in (
         (adapter(replace(good, password="hunter2")), "Authorization Violation"),
-        (adapter(replace(good, username="app")), "not of the system account"),
+        (adapter(replace(good, username="app")), "not in the system account"),
         (adapter(replace(good, username="reader")), "$js.api.server.remove"),
-        (adapter(replace(good, ca="")), "The key ca in the nodes' secret"),
+        (adapter(replace(good, ca="")), 'The "ca" key in raft.secret'),
         (adapter(good, name="nats.example"), "raft.tls_name"),
         (adapter(good, tls=False), "Set raft.tls"),
     ):
@@ -109,4 +109,4 @@ def test_the_status_has_a_timeout_of_its_own():
     block = take_block()
     with block.lock, strangers.listening(block.task(0), talk):
         (found,) = NatsClient(strangers.PORT, Access(), 20, 0.1).servers([block.task(0)], {})
-    assert found.why.endswith("no reply to a request in 0.1 s")
+    assert found.why.endswith("request timed out after 0.1 s")

@@ -73,7 +73,7 @@ def test_a_restart_and_a_removal_keep_the_stream_with_one_replica(bench):
         assert keys
         assert keys - bench.keys(stream) == set()
     assert bench.as_app(bench.spare(0), lambda js: js.consumer_info("one", "worker"))
-    with pytest.raises(ChangeRefused, match="after a removal"):
+    with pytest.raises(ChangeRefused, match="after a server is removed"):
         control.admit(removed, bench.running())
 
 
@@ -85,10 +85,10 @@ def test_a_server_is_removed_only_when_its_process_has_ended(bench):
     members = ids(bench.wait_whole())
     rest = [at for at in bench.voters if at != gone]
     bench.freeze(gone)
-    assert control.observe(rest).incomplete[-1].endswith("did not report theirs.")
+    assert control.observe(rest).incomplete[-1].endswith("did not report their streams.")
     with pytest.raises(Transient, match="may still be connected"):
         control.remove(members[gone], rest)
-    with pytest.raises(Transient, match="does not answer"):
+    with pytest.raises(Transient, match="the member did not respond"):
         control.transfer(members[gone], rest)
     (healthy,) = set(rest) - {leader(control.observe(rest))}
     with pytest.raises(Transient, match="too few"):
@@ -113,7 +113,7 @@ def test_an_uncommitted_list_is_not_confirmed(start, release):
         bench.client.request(at, {REMOVE: {"peer_id": ids(view)[one]}})
     seen = bench.control.observe([at])
     assert (set(ids(seen)), seen.membership) == ({at, two}, Membership.LOCAL)
-    with pytest.raises(Transient, match="no quorum confirmed"):
+    with pytest.raises(Transient, match="a quorum did not confirm"):
         bench.control.remove(ids(view)[two], [at])
 
 
@@ -123,4 +123,4 @@ def test_a_version_to_which_no_stream_can_move_is_unhealthy(start):
     bench.wait_whole()
     bench.boot(new := bench.spare(0), binary("sid"))
     until(bench, "its report", lambda: new in bench.view().reports)
-    assert "first deploy 2.14.7" in bench.view().reports[new].complaint
+    assert "Deploy 2.14.7 or a later patch release first" in bench.view().reports[new].complaint

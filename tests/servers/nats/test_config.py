@@ -34,8 +34,8 @@ def test_starter_and_page_name_the_rights_that_the_tests_run_with():
     ("changed", "says"),
     [
         ({"raft.secret": ""}, "system account"),
-        ({"raft.voters": "odd"}, "every JetStream server votes"),
-        ({"raft.snapshot_days": 7}, "no call for a snapshot"),
+        ({"raft.voters": "odd"}, "every JetStream server is a voter"),
+        ({"raft.snapshot_days": 7}, "does not support snapshots"),
     ],
 )
 def test_what_cannot_work_is_refused(file, changed, says):

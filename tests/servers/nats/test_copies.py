@@ -107,7 +107,7 @@ def test_samples_are_judged(rounds, more, agreement, odd):
 def test_two_empty_copies_do_not_outvote_the_whole_one():
     samples = sampled(*[(EMPTY, EMPTY, m(50))] * 2)
     assert not any(map(samples.comparison().spares, "abc"))
-    assert "Stop no node" in samples.comparison().sentence
+    assert "Do not stop any node" in samples.comparison().sentence
     assert not any(map(samples.can_spare, "abc"))
 
 
@@ -234,6 +234,6 @@ def test_an_empty_replica_that_calls_itself_current_is_found_and_costs_no_whole_
         pytest.skip("no empty replica arose: by a race of its own, NATS has filled this one")
     assert (found.agreement, found.odd, found.majority) == (DIFFER, (new,), True)
     assert f"0 messages up to sequence 0 on {new}" in found.sentence
-    with pytest.raises(ChangeRefused, match=f"The copy of {new} differs"):
+    with pytest.raises(ChangeRefused, match=f"The data on {new} differs"):
         bench.remove(gone)
     assert {gone, stays} < bench.copies("other").keys()

@@ -34,7 +34,7 @@ def cluster(held, **changes):
     ("held", "changes", "says"),
     [
         ([ORDERS], {"d": {}}, ""),
-        ([ORDERS], {}, "every server has a replica"),
+        ([ORDERS], {}, "every server already has a replica"),
         ([ORDERS, BILLING], {}, "give that consumer 3 replicas"),
         ([replace(ORDERS, peers=tuple(map(peer, "bcd")))], {"d": {}}, ""),
         ([ORDERS], {"d": {"tags": {"!jetstream"}}}, "!jetstream"),
@@ -45,7 +45,7 @@ def cluster(held, **changes):
         ([ORDERS], {**ZONES, "d": ZONES["b"]}, "start in az:a"),
         ([ORDERS], {**ZONES, "d": {}}, "unique_tag"),
         ([BIG], {"d": {}}, ""),
-        ([BIG, replace(BIG, stream="more")], {"d": {}}, "d has room for 400"),
+        ([BIG, replace(BIG, stream="more")], {"d": {}}, "d has only 400 free"),
         ([BIG], {"d": {"room": {False: Room(1000, 0, reserved=500)}}}, "max_file_store"),
         ([replace(BIG, in_memory=True)], {"d": {"room": {True: Room(0, 0)}}}, "max_memory_store"),
         ([replace(ORDERS, max_bytes=1001)], {"d": {}}, "needs 1,001 bytes"),
@@ -54,7 +54,7 @@ def cluster(held, **changes):
         ([replace(BIG, sealed=True)], {"d": {}}, ""),
         ([replace(BIG, sealed=True)], {"d": OLD}, "sealed"),
         ([ORDERS, BILLING], {"d": {}}, ""),
-        ([ORDERS, BILLING], {"b": OLD, "d": {}}, "may drop its acknowledgements"),
+        ([ORDERS, BILLING], {"b": OLD, "d": {}}, "may lose the consumer's acknowledgements"),
         ([ORDERS, replace(BILLING, progress=Progress())], {"d": OLD}, ""),
         ([ORDERS, replace(BILLING, progress=None)], {"d": OLD}, ""),
         ([replace(LOG, account="a.b")], {}, "a dot"),
@@ -125,7 +125,7 @@ def test_an_old_version_moves_no_sealed_stream_and_no_consumer_with_one_replica(
     bench.fill("log", 1, consumer={})
     bench.join()
     (at,) = bench.copies("log")
-    with pytest.raises(ChangeRefused, match="may drop its acknowledgements"):
+    with pytest.raises(ChangeRefused, match="may lose the consumer's acknowledgements"):
         bench.remove(at)
     assert not NatsRaft(bench.client, 250, managed=False).observe([at]).reports[at].sole_copies
 
@@ -145,7 +145,7 @@ def test_nothing_moves_to_a_server_without_room(start):
     bench = start(options=lambda number: small if number == 3 else {})
     bench.fill("orders", 3, size=60_000)
     new = bench.join()
-    with pytest.raises(ChangeRefused, match=f"{new} has room for 1,048,576.*max_file_store"):
+    with pytest.raises(ChangeRefused, match=f"{new} has only 1,048,576 free.*max_file_store"):
         bench.remove(bench.voters[0])
     assert bench.copies("orders").keys() == set(bench.voters)
 
@@ -158,7 +158,7 @@ def test_a_server_that_restarts_with_too_low_a_limit_has_no_room(start):
     bench.crash(at := bench.voters[0], signal.SIGTERM)
     bench.boot(at)
     until(bench, "its report", lambda: (own := bench.view().reports.get(at)) and own.no_room)
-    assert "max_file_store is 1,048,576" in bench.view().reports[at].no_room
+    assert "max_file_store limit of 1,048,576" in bench.view().reports[at].no_room
 
 
 @pytest.mark.slow
@@ -172,7 +172,7 @@ def test_no_move_takes_an_account_over_its_limit(start):
         return all(one.quota.used > 9_000_000 for one in bench.copies("orders").values())
 
     until(bench, "the account's usage", all_count)
-    with pytest.raises(ChangeRefused, match="over 11,000,000 bytes"):
+    with pytest.raises(ChangeRefused, match="account's limit of 11,000,000 bytes"):
         bench.remove(bench.voters[0])
 
 

@@ -60,12 +60,12 @@ def test_a_majority_must_name_the_leader_and_count_as_it_does(changes, membershi
         ({}, ""),
         ({"a": led(B, peer("c", current=False, lag=2))}, ""),
         ({"a": led(B, peer("c", current=False, lag=251))}, "251 entries behind"),
-        ({"a": led(B, peer("c", silent=4))}, "not heard"),
+        ({"a": led(B, peer("c", silent=4))}, "lost contact"),
         ({"a": led(B)}, "2 replicas instead of 3"),
         ({"a": led(B, C, peer("d"))}, "4 replicas instead of 3"),
         ({"a": led(B, C, leader="")}, "APP/orders has no leader"),
-        ({"b": led(leader="b")}, "led by both a and b"),
-        ({"c": {"replicas": ()}}, "on c that does not follow"),
+        ({"b": led(leader="b")}, "more than one leader (a and b)"),
+        ({"c": {"replicas": ()}}, "on c that is not following"),
         ({"c": {"unready": "stream 'APP > log' is not current"}}, "APP > log"),
         ({"a": {"replicas": ()}, "b": {"replicas": ()}, "c": SILENT}, "1 of the members"),
     ],
@@ -80,9 +80,9 @@ def test_every_group_must_be_whole(changes, says):
     [
         (peer("n-10-0-0-3-t1"), SILENT, "10.0.0.3", ""),
         (peer("ip-10-0-0-3.ec2.internal"), SILENT, "10.0.0.3", ""),
-        (peer("c", silent=9), SILENT, "c", "whether its task is gone"),
+        (peer("c", silent=9), SILENT, "c", "whether its task has stopped"),
         (peer("c", silent=9), None, "c", ""),
-        (peer("c"), None, "c", "no task of the service"),
+        (peer("c"), None, "c", "not one of the service's tasks"),
     ],
 )
 def test_a_running_task_is_never_taken_for_a_non_member(third, answer, address, says):
@@ -122,9 +122,9 @@ def test_a_full_server_has_no_room_unless_most_are_full(full, named):
 @pytest.mark.parametrize(
     ("changes", "says"),
     [
-        ({"a": {"version": (2, 8, 4)}}, "2.9.10 or later is needed"),
+        ({"a": {"version": (2, 8, 4)}}, "2.9.10 or later is required"),
         ({"c": {"cluster": "other"}}, "different NATS clusters"),
-        ({name: {"size": 0} for name in "abc"}, "No server runs JetStream"),
+        ({name: {"size": 0} for name in "abc"}, "No server is running clustered JetStream"),
     ],
 )
 def test_what_waiting_cannot_mend_is_unsupported(changes, says):

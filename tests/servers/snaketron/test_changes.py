@@ -103,9 +103,9 @@ def test_nobody_is_admitted_without_an_id(world: World, rows: tuple[tuple[str, i
     with pytest.raises(Transient) as raised:
         change(world, JOIN, [world.at(1)], *rows)
     text = str(raised.value)
-    assert text.startswith(f"Cannot admit {world.at(4)} as a learner: its Raft id is not known")
+    assert text.startswith(f"Cannot add {world.at(4)} as a learner: the node's Raft ID is unknown")
     assert "raft is not initialized" in text
-    assert ("ids in the table of servers: 4, 5" if rows else "no table of servers") in text
+    assert ("IDs in the servers table: 4, 5" if rows else "no servers table") in text
     assert leader.asked == []
 
 
@@ -127,30 +127,30 @@ def test_when_nobody_leads_it_is_to_be_repeated(world: World, call: str) -> None
     text = str(raised.value)
     assert text.startswith("Cannot ")
     for number in (1, 2):
-        assert f"{world.at(number)} answered 'Not the leader'" in text
-    assert f"{world.at(9)}: no connection" in text
-    assert text.endswith("Look again, then repeat the step")
+        assert f"{world.at(number)} returned 'Not the leader'" in text
+    assert f"{world.at(9)}: cannot connect" in text
+    assert text.endswith("Check the cluster's status and retry")
 
 
 SAYS: dict[str, dict[str, tuple[type[QuorumshiftError] | None, str]]] = {
     "Not yet: it is not in sync": {
-        JOIN: (Transient, "Look again"),
-        PROMOTE: (Transient, "Look again"),
-        TRANSFER: (Transient, "Look again"),
+        JOIN: (Transient, "and retry"),
+        PROMOTE: (Transient, "and retry"),
+        TRANSFER: (Transient, "and retry"),
     },
-    "not yet:a voter is not connected": {REMOVE: (Transient, "Look again")},
-    "Too many learners": {JOIN: (ChangeRefused, "present learner first")},
+    "not yet:a voter is not connected": {REMOVE: (Transient, "and retry")},
+    "Too many learners": {JOIN: (ChangeRefused, "existing learner first")},
     "No such member": {
-        PROMOTE: (ChangeRefused, "plan anew"),
+        PROMOTE: (ChangeRefused, "before trying again"),
         REMOVE: (None, ""),
-        TRANSFER: (ChangeRefused, "plan anew"),
+        TRANSFER: (ChangeRefused, "before trying again"),
     },
-    "only a voter can lead": {TRANSFER: (ChangeRefused, "Promote it first")},
+    "only a voter can lead": {TRANSFER: (ChangeRefused, "Promote the node first")},
     "the moon is full": {
-        JOIN: (Transient, "read that node's log"),
-        PROMOTE: (Transient, "read that node's log"),
-        REMOVE: (ChangeRefused, "Read that node's log"),
-        TRANSFER: (ChangeRefused, "Read that node's log"),
+        JOIN: (Transient, "check that node's log"),
+        PROMOTE: (Transient, "check that node's log"),
+        REMOVE: (ChangeRefused, "Check that node's log"),
+        TRANSFER: (ChangeRefused, "Check that node's log"),
     },
     "": {PROMOTE: (Transient, "log"), REMOVE: (ChangeRefused, "log")},
 }
@@ -174,8 +174,8 @@ def test_no_and_not_yet_are_told_apart(
         return
     with pytest.raises(error, match=advice) as raised:
         change(world, call, via, ("4", 4))
-    assert f": {world.at(1)} answered " in str(raised.value)
-    assert (repr(reason) if reason else "without a reason") in str(raised.value)
+    assert f": {world.at(1)} returned " in str(raised.value)
+    assert (repr(reason) if reason else "with no reason") in str(raised.value)
 
 
 def test_the_first_not_yet_is_believed(world: World) -> None:
@@ -222,9 +222,11 @@ def test_an_address_without_an_answer_is_one_of_several(
     with blackhole(world.at(8), world.nodes.port):
         change(world, PROMOTE, [world.at(8), world.at(1)], timeout=SILENT)
         assert len(leader.asked) == 1
-        with pytest.raises(Transient, match=r"no connection to port \d+ \(timed out after 0.5 s\)"):
+        with pytest.raises(
+            Transient, match=r"cannot connect to port \d+ \(timed out after 0.5 s\)"
+        ):
             change(world, PROMOTE, [world.at(8)], timeout=SILENT)
-    with pytest.raises(Transient, match="no address to ask"):
+    with pytest.raises(Transient, match="no node addresses are known"):
         change(world, PROMOTE, [])
 
 
@@ -237,7 +239,7 @@ def test_a_call_that_the_leader_does_not_know_is_refused_by_name(world: World, c
     with pytest.raises(ChangeRefused) as raised:
         change(world, call, [world.at(n) for n in (1, 2, 3)])
     at = world.at(1) if call == REMOVE else world.at(3)
-    assert f"{at} does not know {call}" in str(raised.value)
+    assert f"{at} does not implement {call}" in str(raised.value)
     assert "docs/servers/snaketron.md" in str(raised.value)
 
 
@@ -247,7 +249,7 @@ def test_a_follower_that_does_not_know_a_call_decides_nothing(world: World) -> N
     with pytest.raises(Transient):
         change(world, REMOVE, [world.at(2), world.at(1)])
     world.nodes.stop(world.at(1))
-    with pytest.raises(Transient, match="no connection"):
+    with pytest.raises(Transient, match="cannot connect"):
         change(world, REMOVE, [world.at(1), world.at(2)])
 
 
@@ -324,21 +326,21 @@ def test_a_move_that_nobody_sees_is_not_believed(
     for number in (1, 2, 3):
         moving.serve(number)
         answering(world.at(number))
-    with pytest.raises(Transient, match=f"{world.at(1)} answered that it is done, but"):
+    with pytest.raises(Transient, match=f"{world.at(1)} reported success, but"):
         change(world, TRANSFER, [world.at(n) for n in (1, 2, 3)], timeout=SILENT)
 
 
 def test_leadership_does_not_go_to_a_node_that_does_not_answer(world: World) -> None:
     leader = cluster(world, yes())
     world.nodes.stop(world.at(3))
-    with pytest.raises(Transient, match=f"{world.at(3)}: no connection"):
+    with pytest.raises(Transient, match=f"{world.at(3)}: cannot connect"):
         change(world, TRANSFER, [world.at(1), world.at(2)])
     assert leader.asked == []
 
 
 def test_leadership_cannot_be_moved_while_nobody_leads(world: World) -> None:
     world.serve(2, Script(new("2", "1", world.members(1, 2, 3)), yes()))
-    with pytest.raises(Transient, match="Cannot move leadership to node 3: "):
+    with pytest.raises(Transient, match="Cannot transfer leadership to node 3: "):
         change(world, TRANSFER, [world.at(2)])
 
 
@@ -346,6 +348,6 @@ def test_a_stranger_that_leads_in_a_later_term_is_not_asked(world: World) -> Non
     """It started a cluster of its own; the members' word counts."""
     leader = cluster(world, no("Not yet: busy"))
     stranger = world.serve(5, Script(old("5", leads=True, term=9), yes()), first=True)
-    with pytest.raises(Transient, match=f"{world.at(1)} answered 'Not yet: busy'"):
+    with pytest.raises(Transient, match=f"{world.at(1)} returned 'Not yet: busy'"):
         change(world, TRANSFER, [world.at(n) for n in (5, 1, 2, 3)])
     assert (len(leader.asked), stranger.asked) == (1, [])

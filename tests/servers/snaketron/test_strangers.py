@@ -116,22 +116,22 @@ _UNKNOWN_FRAME = bytes.fromhex("000001fa0000000000") + b"x"
 _HTML: Headers = [(":status", "200"), ("content-type", "text/html")]
 
 STRANGERS: dict[str, tuple[Talk, str]] = {
-    "closes": (closes, "no usable answer"),
+    "closes": (closes, "no valid response"),
     "resets": (resets, "port 2379 ("),
     "silent": (silent, "timed out after 0.2 s"),
     "drips": (drips, "timed out after 0.2 s"),
-    "greets": (greets, "it does not speak gRPC"),
-    "http1": (says(answer(400, b"bad request")), "it does not speak gRPC"),
-    "ssh": (says(b"SSH-2.0-OpenSSH_9.2\r\n"), "it does not speak gRPC"),
-    "zeros": (says(bytes(40_000)), "it does not speak gRPC"),
-    "noise": (says(bytes(range(256)) * 40), "it does not speak gRPC"),
-    "noise-later": (says(_SETTINGS + bytes(range(256)) * 40), "it does not speak gRPC"),
+    "greets": (greets, "not using gRPC"),
+    "http1": (says(answer(400, b"bad request")), "not using gRPC"),
+    "ssh": (says(b"SSH-2.0-OpenSSH_9.2\r\n"), "not using gRPC"),
+    "zeros": (says(bytes(40_000)), "not using gRPC"),
+    "noise": (says(bytes(range(256)) * 40), "not using gRPC"),
+    "noise-later": (says(_SETTINGS + bytes(range(256)) * 40), "not using gRPC"),
     "settings": (says(_SETTINGS), "timed out after 0.2 s"),
     "odd-frame": (says(_SETTINGS + _UNKNOWN_FRAME), "port 2379 ("),
-    "page": (http2(_HTML, b"<html>"), "it does not speak gRPC"),
+    "page": (http2(_HTML, b"<html>"), "not using gRPC"),
     "not-found": (http2([(":status", "404")]), "UNIMPLEMENTED"),
     "gateway": (http2([(":status", "503")]), "HTTP 503"),
-    "no-call": (http2([(":status", "200"), ("grpc-status", "12")]), "does not know the call"),
+    "no-call": (http2([(":status", "200"), ("grpc-status", "12")]), "implements this call"),
     "odd-status": (http2([*GRPC, ("grpc-status", "ok")]), "UNKNOWN"),
     "empty": (http2(GRPC, b"", OK), "has no message"),
     "half": (http2(GRPC, frame(b"\x22", length=9), OK), "port 2379 ("),
@@ -177,8 +177,8 @@ def nodes() -> Iterator[RelayNodes]:
 def test_another_grpc_service_is_told_of(nodes: RelayNodes) -> None:
     nodes.serve(nodes.address, Script(pb.RaftStatusResponse()), service="chat.Chat")
     view = SnaketronRaft(nodes.port).observe([nodes.address])
-    assert f"{nodes.address} answered UNIMPLEMENTED 'Method not found'" in view.unknown[0]
-    assert "it is not SnakeTron" in view.unknown[0]
+    assert f"{nodes.address} returned UNIMPLEMENTED 'Method not found'" in view.unknown[0]
+    assert "not running a SnakeTron version" in view.unknown[0]
 
 
 def test_an_answer_without_end_is_cut_off(nodes: RelayNodes) -> None:
@@ -186,17 +186,17 @@ def test_an_answer_without_end_is_cut_off(nodes: RelayNodes) -> None:
     status.leader_addr = "x" * (64 << 20)
     nodes.serve(nodes.address, Script(status))
     view = SnaketronRaft(nodes.port, PATIENT).observe([nodes.address])
-    assert "more than 1,048,576 bytes" in view.unknown[0]
+    assert "exceeds 1,048,576 bytes" in view.unknown[0]
 
 
 def test_a_node_that_was_not_reached_and_one_that_was_silent_are_told_apart(
     nodes: RelayNodes,
 ) -> None:
     raft, hasty = SnaketronRaft(nodes.port, PATIENT), SnaketronRaft(nodes.port, TIMEOUT)
-    assert "no connection to port" in raft.observe([nodes.address]).unknown[0]
+    assert "cannot connect to port" in raft.observe([nodes.address]).unknown[0]
     assert "connection refused" in raft.observe([nodes.address]).unknown[0]
     with blackhole(nodes.address, nodes.port):
-        assert "no connection to port" in hasty.observe([nodes.address]).unknown[0]
+        assert "cannot connect to port" in hasty.observe([nodes.address]).unknown[0]
     nodes.serve(nodes.address, Script(pb.RaftStatusResponse(), seconds=30))
     (reason,) = hasty.observe([nodes.address]).unknown
-    assert f"no usable answer on port {nodes.port} (timed out after 0.2 s)" in reason
+    assert f"no valid response on port {nodes.port} (timed out after 0.2 s)" in reason

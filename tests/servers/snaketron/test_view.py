@@ -89,16 +89,16 @@ def test_a_list_that_no_leader_confirmed_is_the_freshest_nodes_own(world: World)
     assert set(ids(view)) == {world.at(n) for n in (1, 2, 3)}
     assert view.reports[world.at(1)].leader is None
     (why,) = view.unknown
-    assert f"what {world.at(2)} knows" in why
-    assert f"{world.at(3)} answered UNAVAILABLE 'raft is not initialized'" in why
-    assert "its Raft has not started" in why
+    assert f"list from {world.at(2)} may be out of date" in why
+    assert f"{world.at(3)} returned UNAVAILABLE 'raft is not initialized'" in why
+    assert "Raft has not started" in why
 
 
 def test_a_leader_that_is_not_confirmed_is_named(world: World) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2), confirmed=False)))
     view = world.raft().observe([world.at(1)])
     assert view.membership is Membership.LOCAL
-    assert f"{world.at(1)} leads and could not confirm it" in view.unknown[0]
+    assert f"the leader {world.at(1)} could not confirm the list" in view.unknown[0]
 
 
 def test_a_follower_that_names_itself_knows_no_leader(world: World) -> None:
@@ -142,9 +142,9 @@ def test_what_a_pieced_list_cannot_know_is_said(world: World) -> None:
     assert view.membership is Membership.INFERRED
     assert ids(view) == {world.at(1): "1"}
     unnamed, silent = view.unknown
-    assert f"{world.at(2)} answers, but its Raft id is not known" in unnamed
+    assert f"The Raft ID of {world.at(2)} is unknown" in unnamed
     assert f"{world.at(3)} as alive" in silent  # the fourth is in no table: no server
-    assert "its Raft has not started" in silent
+    assert "Raft has not started" in silent
 
 
 def test_a_new_node_is_no_member_of_a_pieced_list(world: World) -> None:
@@ -159,7 +159,7 @@ def test_a_new_node_is_no_member_of_a_pieced_list(world: World) -> None:
 
     world.serve(5, Script(new("5", "1", [])))
     (doubt,) = raft.observe([world.at(5)]).unknown
-    assert f"{world.at(5)} (node 5) does not tell whether it votes" in doubt
+    assert f"{world.at(5)} (node 5) did not report whether it is a voter" in doubt
 
 
 def test_without_a_leader_a_cluster_of_the_first_contract_tells_nothing(world: World) -> None:
@@ -200,7 +200,7 @@ def test_a_row_that_the_node_contradicts_is_a_doubt(world: World) -> None:
     assert view.membership is Membership.CONFIRMED
     (doubt,) = view.unknown
     assert f"{world.at(2)} as node 7" in doubt
-    assert "it is node 2" in doubt
+    assert "reports ID 2" in doubt
     assert "30 s" in doubt
     assert view.reports[world.at(2)].raft_id == "2"  # the node's own word
 
@@ -210,7 +210,7 @@ def test_two_nodes_of_one_id_are_a_doubt(world: World) -> None:
     for number in (2, 3):
         world.serve(number, Script(new("2", "1", world.members(1, 2))))
     view = world.raft().observe([world.at(n) for n in (1, 2, 3)])
-    assert f"{world.at(2)} and {world.at(3)} both say that they are node 2" in view.unknown[0]
+    assert f"{world.at(2)} and {world.at(3)} both claim to be node 2" in view.unknown[0]
 
 
 @pytest.mark.parametrize("first", [False, True])
@@ -226,7 +226,7 @@ def test_two_leaders_in_one_term_reach_the_domain(world: World, first: bool) -> 
 
     verdict = assess(joined(world, view, 1, 4), Policy(allow_inferred=True))
     assert verdict.decision is not Decision.PROCEED
-    assert f"{world.at(4)} leads" in verdict.sentence or "2 nodes say" in verdict.sentence
+    assert f"{world.at(4)} (node 4, term" in verdict.sentence or "2 nodes claim" in verdict.sentence
     assert {report.leader for report in view.reports.values()} == {"1", "4"}
 
 
@@ -236,7 +236,7 @@ def test_a_node_that_leads_a_cluster_of_its_own_is_a_doubt(world: World, term: i
     world.serve(4, Script(new("4", "4", world.members(4), term=term, confirmed=term < 9)))
     view = world.raft().observe([world.at(1), world.at(4)])
     assert set(ids(view)) == {world.at(n) for n in (1, 2, 3)}
-    assert "started a cluster of its own" in view.unknown[0]
+    assert "formed a separate cluster" in view.unknown[0]
     assert {node.address for node in joined(world, view, 1, 4).voters} == set(ids(view))
 
 
@@ -272,7 +272,7 @@ def test_two_members_on_one_address_are_two_voters_and_a_doubt(world: World) -> 
     verdict = assess(seen, Policy(tolerance=0))
     assert (len(verdict.evidence.voters), verdict.evidence.quorum) == (4, 3)
     assert verdict.decision is Decision.WAIT
-    assert f"The members 3 and 9 are listed at the same address, {world.at(3)}" in verdict.sentence
+    assert f"Members 3 and 9 have the same address, {world.at(3)}" in verdict.sentence
 
 
 def test_a_table_that_cannot_be_read_now_is_a_doubt_and_not_the_end(world: World) -> None:
@@ -284,7 +284,7 @@ def test_a_table_that_cannot_be_read_now_is_a_doubt_and_not_the_end(world: World
     view = raft.observe([world.at(1)])
     assert view.membership is Membership.CONFIRMED
     assert view.unknown == (
-        "The table of servers could not be read: The database does not answer. Look again.",
+        "Could not read the servers table: The database does not answer. Look again.",
     )
     table.error = None
     table.unknown = ("Row 5 is alive and has no address.",)
@@ -297,17 +297,17 @@ def test_a_table_that_cannot_be_read_now_is_a_doubt_and_not_the_end(world: World
 def test_nobody_to_ask(world: World) -> None:
     view = world.raft().observe([])
     assert (view.members, view.membership, view.reports) == ((), Membership.UNKNOWN, {})
-    assert view.unknown == ("No address to ask.",)
+    assert view.unknown == ("There are no node addresses to query.",)
 
 
 BAD: dict[str, tuple[dict[str, object], str]] = {
-    "odd-id": ({"node_id": "one", "leader_id": ""}, "'one' is not a Raft id"),
-    "odd-leader": ({"leader_id": "1\n2"}, "is not a Raft id"),
-    "leads-unnamed": ({"is_leader": True, "leader_id": ""}, "reports no Raft id"),
-    "leads-as-another": ({"is_leader": True, "leader_id": "2"}, "names node 2 as leader"),
-    "no-member-id": ({"members": [member("", "127.0.0.9")]}, "has no id"),
+    "odd-id": ({"node_id": "one", "leader_id": ""}, "'one' is not a valid Raft ID"),
+    "odd-leader": ({"leader_id": "1\n2"}, "is not a valid Raft ID"),
+    "leads-unnamed": ({"is_leader": True, "leader_id": ""}, "reports no Raft ID"),
+    "leads-as-another": ({"is_leader": True, "leader_id": "2"}, "reports node 2 as the leader"),
+    "no-member-id": ({"members": [member("", "127.0.0.9")]}, "has no ID"),
     "no-address": ({"members": [member("3", "game.example")]}, "expected IP:port"),
-    "twice": ({"members": [member("3", "127.0.0.9"), member("3", "127.0.0.8")]}, "same id"),
+    "twice": ({"members": [member("3", "127.0.0.9"), member("3", "127.0.0.8")]}, "same ID"),
 }
 
 
@@ -324,7 +324,7 @@ def test_nothing_rests_on_a_status_that_makes_no_sense(
     world.serve(1, Script(status))
     view = world.raft().observe([world.at(1)])
     assert (view.members, view.membership, view.reports) == ((), Membership.UNKNOWN, {})
-    assert f"{world.at(1)} sent a status that cannot be used" in view.unknown[0]
+    assert f"{world.at(1)} returned an invalid status" in view.unknown[0]
     assert why in view.unknown[0]
 
 

@@ -216,7 +216,7 @@ def test_a_new_node_of_another_grpc_is_understood(world: World) -> None:
         report = Report("2", 300, "2", 2**40, 2**64 - 1, voters, NodeCapabilities.FULL, 128)
         assert view.reports == {address: report}
         raft.remove("17", [address])
-        with pytest.raises(ChangeRefused, match="Promote it first"):
+        with pytest.raises(ChangeRefused, match="Promote the node first"):
             raft.transfer("17", [address])
         assert [call for call in node.asked if call[0] != "GetRaftStatus"] == [
             ("RequestRemoval", b"\x0a\x0217"),

@@ -81,17 +81,17 @@ def observe(client):
 @pytest.mark.parametrize(
     ("answers", "why"),
     [
-        ({"sys/seal-status": b"<html>"}, "no usable answer"),
-        ({"sys/seal-status": {"status": "ok"}}, "not understood; is it Vault?"),
-        ({"sys/leader": (404, b"<html>")}, "not an error of Vault's"),
-        ({LISTED: {"data": {"config": None}}}, "its answer is not understood"),
-        ({LISTED: listing(SERVER | {"address": 7})}, "its answer is not understood"),
-        ({LISTED: [listing(SERVER), listing()]}, "changed meanwhile"),
-        ({"sys/leader": [LEADER, LEADER | {"active_time": "now"}]}, "changed meanwhile"),
+        ({"sys/seal-status": b"<html>"}, "no valid response"),
+        ({"sys/seal-status": {"status": "ok"}}, "check that the server is Vault"),
+        ({"sys/leader": (404, b"<html>")}, "not in Vault's error format"),
+        ({LISTED: {"data": {"config": None}}}, "the response could not be parsed"),
+        ({LISTED: listing(SERVER | {"address": 7})}, "the response could not be parsed"),
+        ({LISTED: [listing(SERVER), listing()]}, "changed during the check"),
+        ({"sys/leader": [LEADER, LEADER | {"active_time": "now"}]}, "changed during the check"),
         ({"cubbyhole/quorumshift": (500, {"errors": [f"lost {TOKEN}"]})}, "lost ***"),
         (
             {LISTED: (403, {"errors": []}), "sys/leader": [LEADER, LEADER | {"is_self": False}]},
-            "it stopped being active",
+            "no longer active",
         ),
     ],
 )
@@ -105,12 +105,12 @@ def test_what_is_not_understood_or_not_committed_confirms_nothing(node, answers,
 @pytest.mark.parametrize(
     ("differs", "why"),
     [
-        ({"version": "1.13.9"}, "runs Vault 1.13.9, and quorumshift supports 1.14 to 2.x"),
+        ({"version": "1.13.9"}, "runs Vault 1.13.9, but quorumshift only supports 1.14 to 2.x"),
         ({"version": "3.0.0"}, "runs Vault 3.0.0"),
         ({"version": "unknown"}, "runs Vault unknown"),
-        ({"version": ""}, "remove redact_version"),
-        ({"storage_type": "dynamodb"}, "keeps its data in 'dynamodb'"),
-        ({"type": "shamir"}, "has a Shamir seal"),
+        ({"version": ""}, "Remove redact_version"),
+        ({"storage_type": "dynamodb"}, "uses the 'dynamodb' storage backend"),
+        ({"type": "shamir"}, "uses a Shamir seal"),
     ],
 )
 def test_a_cluster_that_does_not_fit_is_refused_by_name(node, differs, why):
@@ -168,7 +168,7 @@ def test_which_static_members_are_unhealthy_for_their_version(versions, unhealth
 
 def test_a_task_that_was_initialised_by_mistake_is_no_member():
     seen = survey("2.0.1", "2.0.1")
-    own = replace(seen.statuses[0], address="10.0.0.9", node_id="9", cluster="its own")
+    own = replace(seen.statuses[0], address="10.0.0.9", node_id="9", cluster="separate cluster")
     view = view_of(replace(seen, statuses=(*seen.statuses, own)), managed=True)
     assert (view.membership, [*view.other_cluster]) == (Membership.CONFIRMED, [own.address])
 
@@ -197,10 +197,10 @@ def checked(command):
         ({"image": "1.dkr.ecr.us-east-1.amazonaws.com/vault:1.0"}, "", False),
         (official("1.21.3"), "Vault 1.21.3 would replace 1.21.4", True),
         (official("1.9.10"), "Vault 1.9.10", True),
-        (official("2.0.1", command=[]), "development server", True),
+        (official("2.0.1", command=[]), "dev server", True),
         (
             official("2.0.1", environment=[{"name": "VAULT_LOCAL_CONFIG", "value": "retry_join"}]),
-            "has it",
+            "set in VAULT_LOCAL_CONFIG",
             False,
         ),
         (
@@ -208,10 +208,14 @@ def checked(command):
                 "2.0.1",
                 environment=[{"name": "VAULT_LOCAL_CONFIG", "value": "redact_version=true"}],
             ),
-            "has it",
+            "set in VAULT_LOCAL_CONFIG",
             False,
         ),
-        (checked("wget 0:8200/v1/sys/health"), "on a standby and while a node is sealed", False),
+        (
+            checked("wget 0:8200/v1/sys/health"),
+            "on standby nodes and while a node is sealed",
+            False,
+        ),
         (checked("vault status || exit 1"), "while a node is sealed", False),
         (checked("wget '0:8200/v1/sys/health?standbyok=true&sealedcode=204'"), "", False),
     ],
@@ -224,11 +228,11 @@ def test_the_traps_of_a_container(container, seen, refuses):
 @pytest.mark.parametrize(
     ("overrides", "why"),
     [
-        ({"raft.vault.role": ""}, "only after a login"),
-        ({"raft.vault.mount": "/aws/"}, "without outer slashes"),
+        ({"raft.vault.role": ""}, "requires a login"),
+        ({"raft.vault.mount": "/aws/"}, "without leading or trailing slashes"),
         (
             {"deployment.engine": "ecs", "deployment.roll_back_others": False},
-            "gives new nodes votes by itself",
+            "promotes new nodes automatically",
         ),
     ],
 )

@@ -46,11 +46,11 @@ def test_a_node_joins_and_the_leader_steps_down_and_is_sealed_for_good(bench):
     control.admit(new, bench.voters)
     control.admit(new, bench.voters)
     view = control.observe(everybody)
-    assert view.reports[new].complaint in ("is sealed", "has no vote yet")
+    assert view.reports[new].complaint in ("is sealed", "is not a voter yet")
     members, old = ids(view), leader(control.observe(bench.voters))
     with pytest.raises(Transient, match="only 3 of 4 members are ready"):
         control.transfer(members[new], everybody)
-    with pytest.raises(ChangeRefused, match="it leads"):
+    with pytest.raises(ChangeRefused, match="is now the leader"):
         control.remove(members[old], everybody)
     bench.wait_healthy(*everybody)
 
@@ -64,7 +64,7 @@ def test_a_node_joins_and_the_leader_steps_down_and_is_sealed_for_good(bench):
 
     assert set(ids(control.observe(everybody))) == set(everybody) - {old}
     until(bench, "its seal", lambda: bench.public(old, "sys/seal-status")["sealed"])
-    with pytest.raises(ChangeRefused, match="sealed for good"):
+    with pytest.raises(ChangeRefused, match="permanently sealed"):
         control.admit(old, everybody)
     assert bench.read("before", new) == "1"
 
@@ -73,7 +73,7 @@ def test_a_dead_follower_may_go_but_no_healthy_one(bench):
     control, (dead, healthy) = bench.control, followers(bench)
     members = ids(control.observe(bench.voters))
     bench.crash(dead)
-    with pytest.raises(Transient, match="only 1 of the other 2 voters work"):
+    with pytest.raises(Transient, match="only 1 of the other 2 voters are healthy"):
         control.remove(members[healthy], bench.voters)
     control.remove(members[dead], bench.voters)
     assert set(ids(control.observe(bench.voters))) == set(bench.voters) - {dead}
@@ -91,7 +91,7 @@ def test_a_standby_that_knows_the_leader_only_from_its_disk_does_not_follow_it(b
     reports = control.observe(everybody).reports
     assert (reports[moved].raft_id, reports[moved].leader) == (ids(before)[gone], None)
     assert reports[healthy].leader == ids(before)[leader(before)]
-    with pytest.raises(Transient, match="only 1 of the other 2 voters work"):
+    with pytest.raises(Transient, match="only 1 of the other 2 voters are healthy"):
         control.remove(ids(before)[healthy], everybody)
 
 
@@ -106,13 +106,13 @@ def test_a_list_that_was_never_committed_is_not_confirmed(bench):
     view = control.observe(bench.voters)
     assert set(ids(view)) == {last, two}, "Vault lists the removal"
     assert view.membership is Membership.LOCAL
-    assert "No quorum confirmed" in view.unknown[0]
+    assert "A quorum did not confirm" in view.unknown[0]
 
     until(bench, "its step-down", lambda: not bench.is_active(last))
     view = control.observe(bench.voters)
     assert (view.membership, view.unsupported) == (Membership.UNKNOWN, ())
     for change, whom in ((control.admit, bench.spare(0)), (control.remove, NOBODY)):
-        with pytest.raises(Transient, match="No node of Vault is active"):
+        with pytest.raises(Transient, match="Vault has no active node"):
             change(whom, bench.voters)
 
 
@@ -129,10 +129,10 @@ def test_no_older_version_is_put_in_charge(bench):
     persist(bench, lambda: control.transfer(members[followers(bench)[0]], via))
     bench.wait_healthy(*via)
 
-    refusal = f"runs Vault {OLD}, and {NEW} is active"
+    refusal = f"runs Vault {OLD}, but the active node runs {NEW}"
     assert refusal in static.observe(via).reports[old].complaint
     newer = next(one for one in followers(bench) if one != old)
-    with pytest.raises(ChangeRefused, match=f"any voter may follow, and {old} {refusal}"):
+    with pytest.raises(ChangeRefused, match=f"could elect any voter, and {old} {refusal}"):
         control.transfer(members[newer], via)
     bench.boot(bench.spare(0))
     with pytest.raises(ChangeRefused, match=refusal):

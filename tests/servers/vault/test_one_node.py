@@ -51,11 +51,11 @@ def test_the_least_rights_confirm_the_list_over_tls(bench):
 @slow
 def test_a_token_without_the_rights_is_refused_by_name(bench):
     for token, refusal in (
-        ("", "needs a token"),
-        ("not-a-token", "refuses our token .*invalid token"),
-        (bench.token_with(without("remove-peer")), f"lacks update on {RAFT}/remove-peer\\."),
-        (bench.token_with(POLICY.replace(', "sudo"', "")), "lacks sudo on sys/step-down\\."),
-        (bench.token_with(POLICY, no_default_policy=True), "with the policy default"),
+        ("", "requires a token"),
+        ("not-a-token", "rejected the token .*invalid token"),
+        (bench.token_with(without("remove-peer")), f"missing .*: update on {RAFT}/remove-peer\\."),
+        (bench.token_with(POLICY.replace(', "sudo"', "")), "missing .*: sudo on sys/step-down\\."),
+        (bench.token_with(POLICY, no_default_policy=True), "has the default policy"),
     ):
         control = bench.raft(bench.client(token))
         view = control.observe(bench.voters)
@@ -97,7 +97,7 @@ def test_the_functions_log_in_with_their_role_and_again_when_the_token_ends(
         (Login("ours"), "auth/aws (permission denied)"),
     ):
         (refusal,) = bench.raft(bench.client(login=login)).observe(bench.voters).unsupported
-        assert "refuses the IAM login" in refusal
+        assert "rejected the IAM login" in refusal
         assert why in refusal
 
     bench.admin("auth/iam/config/client", {"sts_endpoint": f"http://{bench.spare(9)}:8200"})
@@ -107,7 +107,7 @@ def test_the_functions_log_in_with_their_role_and_again_when_the_token_ends(
 
 @slow
 def test_tls_that_does_not_fit_is_named(bench):
-    for access, advice in ((Access(), "only speaks TLS"), (Access(tls=True), "not trusted")):
+    for access, advice in ((Access(), "TLS is required by"), (Access(tls=True), "not trusted")):
         (refusal,) = bench.raft(VaultClient(8200, access)).observe(bench.voters).unsupported
         assert advice in refusal
 
@@ -121,9 +121,9 @@ def test_only_an_empty_node_with_a_new_id_and_the_same_seal_is_admitted(bench):
     bench.boot(foreign)
     bench.public(foreign, "sys/init", {"recovery_shares": 1, "recovery_threshold": 1})
     until(bench, "a second cluster", lambda: bench.is_active(foreign))
-    assert "different clusters" in bench.control.observe([*bench.voters, foreign]).unknown[0]
+    assert "different Vault clusters" in bench.control.observe([*bench.voters, foreign]).unknown[0]
     bench.crash(foreign)
-    for address, why in ((twin, "would vote at once"), (shamir, "has the seal shamir")):
+    for address, why in ((twin, "would vote immediately"), (shamir, "uses the shamir seal")):
         with pytest.raises(ChangeRefused, match=why):
             bench.control.admit(address, bench.voters)
     bench.crash(twin, shamir)
@@ -155,7 +155,7 @@ def test_a_snapshot_restores_into_a_new_cluster_and_a_sealed_vault_is_refused(
     assert fresh.write("key", "saved", at)
     saved = tmp_path / "snapshot.db"
     saved.write_bytes(b"".join(fresh.client(fresh.token).snapshot(at, 30)))
-    with pytest.raises(SnapshotFailed, match=f"refuses our token for {RAFT}/snapshot"):
+    with pytest.raises(SnapshotFailed, match=f"rejected the token for {RAFT}/snapshot"):
         list(fresh.client(fresh.token_with(without("raft/snapshot"))).snapshot(at, 30))
     with contextlib.closing(VaultBench(world, tmp_path / "new", header=False)) as new:
         new.key = fresh.key

@@ -41,7 +41,7 @@ def test_with_redacted_addresses_only_a_standby_that_gets_entries_follows(bench)
 
     bench.admin(f"{RAFT}/remove-peer", {"server_id": ids(view)[cut_off]})
     (seen,) = bench.control.observe(bench.voters).warnings
-    assert seen == f"{cut_off} was removed from the cluster, and still runs"
+    assert seen == f"{cut_off} was removed from the cluster but is still running"
 
 
 def test_what_a_listener_or_a_quota_refuses_is_named(bench):
@@ -57,7 +57,7 @@ def test_what_a_listener_or_a_quota_refuses_is_named(bench):
         return name in " ".join(bench.control.observe([at]).unsupported)
 
     restarted("redact_version = true")
-    until(bench, "redact_version", lambda: refuses("remove redact_version"))
+    until(bench, "redact_version", lambda: refuses("Remove redact_version"))
     for limit in (
         "max_request_size",
         "max_json_array_element_count",
@@ -67,11 +67,11 @@ def test_what_a_listener_or_a_quota_refuses_is_named(bench):
         "max_token_header_size",
     ):
         restarted(f"{limit} = 1")
-        until(bench, limit, functools.partial(refuses, f"option {limit}"))
+        until(bench, limit, functools.partial(refuses, f"{limit} listener option"))
     restarted(
         f'x_forwarded_for_authorized_addrs = "{at}"\nx_forwarded_for_reject_not_present = true'
     )
-    until(bench, "X-Forwarded-For", lambda: refuses("option x_forwarded_for_reject_not_present"))
+    until(bench, "X-Forwarded-For", lambda: refuses("x_forwarded_for_reject_not_present listener"))
     restarted(
         f'proxy_protocol_behavior = "deny_unauthorized"\nproxy_protocol_authorized_addrs = "{at}"'
     )
@@ -83,4 +83,4 @@ def test_what_a_listener_or_a_quota_refuses_is_named(bench):
     view = bench.control.observe([at])
     assert (view.membership, view.unsupported) == (Membership.UNKNOWN, ()), "a quota refills"
     assert "rate_limit_exempt_paths" in view.unknown[0]
-    assert "No node that lets us in is active" in bench.control.observe([at]).unknown[0]
+    assert "nodes that accepted the request is active" in bench.control.observe([at]).unknown[0]

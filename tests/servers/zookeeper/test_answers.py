@@ -18,14 +18,14 @@ LEADER = SRVR.format("3.9.4", "leader")
     [
         (SRVR.format("3.4.14", "leader"), b"", "", "runs ZooKeeper 3.4; 3.5 and later"),
         (SRVR.format("4.0.0", "leader"), b"", "", "runs ZooKeeper 4.0"),
-        (SRVR.format("3.9.4", "witness"), b"", "", "not understood"),
+        (SRVR.format("3.9.4", "witness"), b"", "", "could not parse"),
         ("HTTP/1.1 400 Bad Request\r\n\r\n", b"", "", "raft.port"),
         ("This ZooKeeper instance is not currently serving requests", b"", "has no leader", ""),
         (SRVR.format("3.9.4", "read-only"), b"", "has no leader", ""),
         ("", b"", "closed the connection", ""),
-        (LEADER, b"", "commits no write", ""),
-        (LEADER, b"HTTP/1.1", "not ZooKeeper's protocol", ""),
-        (LEADER, b"\0\0\0\1\0", "commits no write", ""),
+        (LEADER, b"", "could not commit a test write", ""),
+        (LEADER, b"HTTP/1.1", "not a valid ZooKeeper response", ""),
+        (LEADER, b"\0\0\0\1\0", "could not commit a test write", ""),
     ],
 )
 def test_an_odd_server_confirms_nothing(tmp_path, srvr, session, unknown, unsupported):
@@ -43,11 +43,11 @@ def test_an_odd_server_confirms_nothing(tmp_path, srvr, session, unknown, unsupp
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("", "lacks the servers"),
-        ("server.1=a:1:2:participant", "lacks the servers or the version"),
+        ("", "server entries or the version are missing"),
+        ("server.1=a:1:2:participant", "server entries or the version are missing"),
         ("server.1=a:1:2 group.1=1 version=0", "hierarchical"),
-        ("server.1=a version=0", "not understood"),
-        ("server.1=a:1:2 server.257=b:1:2 version=0", "ids from 1 to 255"),
+        ("server.1=a version=0", "could not parse"),
+        ("server.1=a:1:2 server.257=b:1:2 version=0", "IDs from 1 to 255"),
     ],
 )
 def test_a_member_list_that_cannot_be_used(text, why):

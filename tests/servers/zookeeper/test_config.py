@@ -26,9 +26,9 @@ def container(image="zookeeper:3.8.4", health=(), **variables):
         (container("zookeeper:3.4.14"), "ZooKeeper 3.4", True),
         (container("zookeeper:3.10"), "skips a version", False),
         (container("zookeeper:3.7"), "downgrade", False),
-        (container(ZOO_MY_ID=""), "ZOO_MY_ID was 2, and is not set", True),
-        (container(ZOO_SERVERS=""), "lists nobody", True),
-        (container(health=["CMD", "zkServer.sh", "status"]), "ECS then stops all", False),
+        (container(ZOO_MY_ID=""), "ZOO_MY_ID was 2 and is now not set", True),
+        (container(ZOO_SERVERS=""), "to an empty list", True),
+        (container(health=["CMD", "zkServer.sh", "status"]), "ECS stops all", False),
     ],
 )
 def test_the_traps_of_a_revision(new, seen, refuses):
@@ -40,11 +40,15 @@ def test_the_traps_of_a_revision(new, seen, refuses):
     ("old", "new", "why"),
     [
         ('engine = "rolling"', 'engine = "ecs"', 'blue/green.*engine = "rolling"'),
-        ("launcher = true", "", "learns its myid from the launcher"),
-        ('cloud_map = "zk.internal"', "", "needs discovery.cloud_map"),
-        ("bootstrap_port = 2381", "", "needs raft.bootstrap_port"),
-        ("launcher = true", "launcher = true\nrecovery_port = 2381", "no raft.recovery_port"),
-        ("launcher = true", "launcher = true\nsnapshot_days = 1", "only to a user"),
+        ("launcher = true", "", "launcher assigns each new task its myid"),
+        ('cloud_map = "zk.internal"', "", "requires discovery.cloud_map"),
+        ("bootstrap_port = 2381", "", "requires raft.bootstrap_port"),
+        (
+            "launcher = true",
+            "launcher = true\nrecovery_port = 2381",
+            "raft.recovery_port to be unset",
+        ),
+        ("launcher = true", "launcher = true\nsnapshot_days = 1", "to an authenticated user"),
     ],
 )
 def test_a_file_that_cannot_work(tmp_path, old, new, why):

@@ -94,7 +94,7 @@ def test_a_frozen_follower_may_go_but_costs_no_healthy_one(bench):
     bench.freeze(frozen)
     with pytest.raises(Transient, match="1 of the 2 voters"):
         control.remove(members[healthy], bench.voters)
-    with pytest.raises(ChangeRefused, match="Remove it first"):
+    with pytest.raises(ChangeRefused, match="Remove that member first"):
         control.admit(frozen, bench.voters)
     assert bench.write("still", "1", healthy)
 
@@ -113,6 +113,6 @@ def test_an_uncommitted_list_is_not_confirmed_though_srvr_says_leader(bench):
 
     assert "Mode: leader" in bench.client.word(at, "srvr", Deadline(5))
     assert (view.membership, view.members, view.reports) == (Membership.UNKNOWN, (), {})
-    assert f"{at} commits no write" in view.unknown[0]
+    assert f"{at} could not commit a test write" in view.unknown[0]
     with pytest.raises(Transient, match="No server confirmed"):
         control.remove("77", [at])

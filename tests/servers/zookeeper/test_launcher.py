@@ -77,7 +77,7 @@ def test_a_task_waits_joins_is_removed_and_joins_again(tasks):
 
     first = join(raft, new, via)
     raft.remove(first, via)
-    tasks.says(new, "its data are deleted")
+    tasks.says(new, "its local data has been deleted")
     assert join(raft, new, via) != first
     written = [one.read_text() for one in tasks.world.directory.glob("task-*/zookeeper/zoo.cfg")]
     assert ["forceSnapshotSync=true" in one for one in written] == [True] * 4
@@ -109,11 +109,13 @@ def test_tls_and_a_user_who_may_only_write_the_member_list(tasks):
     root, ours = client("super", password), ZooKeeperRaft(client("quorumshift", password))
     via = tasks.found(ZooKeeperRaft(root), **secrets)
     new = tasks.start(**secrets)
-    with pytest.raises(ChangeRefused, match="does not let us change its members") as refused:
+    with pytest.raises(
+        ChangeRefused, match="denied permission to change the member list"
+    ) as refused:
         ours.admit(new, via)
     assert password not in str(refused.value)
     plain = ZooKeeperRaft(ZooKeeperClient(PORT)).observe(via)
-    assert "only speaks TLS" in plain.unsupported[0]
+    assert "TLS is required by" in plain.unsupported[0]
 
     acl = [
         make_acl("world", "anyone", read=True),
@@ -130,10 +132,10 @@ def test_tls_and_a_user_who_may_only_write_the_member_list(tasks):
 @pytest.mark.parametrize(
     ("arguments", "environment", "why"),
     [
-        ([], {"ZOO_MY_ID": "1"}, "ZOO_MY_ID is set by the launcher"),
-        ([], {"ZOO_CFG_EXTRA": "a=b reconfigEnabled=false"}, "reconfigEnabled is set by"),
-        (["server.1=a:1:2"], {}, "server.1 is set by"),
-        (["start-foreground"], {}, "entry 1 .* is not key=value"),
+        ([], {"ZOO_MY_ID": "1"}, "ZOO_MY_ID is managed by the launcher"),
+        ([], {"ZOO_CFG_EXTRA": "a=b reconfigEnabled=false"}, "reconfigEnabled is managed by"),
+        (["server.1=a:1:2"], {}, "server.1 is managed by"),
+        (["start-foreground"], {}, "option 1 .* is not in key=value format"),
     ],
 )
 def test_options_that_are_the_launchers_are_refused(arguments, environment, why):

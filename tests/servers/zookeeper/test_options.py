@@ -39,7 +39,7 @@ def wait_until_named(bench, option):
 def test_required_sasl_is_refused_by_name(tmp_path):
     with started(tmp_path, "sessionRequireClientSASLAuth=true", SASL) as bench:
         wait_until_named(bench, "sessionRequireClientSASLAuth")
-        assert "SASL is not supported" in static().observe(bench.voters).unsupported[0]
+        assert "does not support SASL" in static().observe(bench.voters).unsupported[0]
 
 
 def test_a_leader_that_serves_no_client_is_named(tmp_path):

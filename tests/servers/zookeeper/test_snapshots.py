@@ -104,7 +104,7 @@ def test_with_tls_only_a_user_with_the_rights_gets_one(tasks):
         session.call(SetACL("/", [make_digest_acl(USER.username, USER.password, all=True)], -1))
 
     assert b"the value" in snapshot(access, first)
-    for password, why in (("wrong", "all rights on /"), ("with space", "without spaces")):
+    for password, why in (("wrong", "all permissions on /"), ("with space", "without spaces")):
         with pytest.raises(SnapshotFailed, match=why) as refused:
             snapshot(Access(lambda one=password: replace(known, password=one), tls=True), first)
         assert password not in str(refused.value)

@@ -34,7 +34,7 @@ def test_managed_membership_is_refused_by_name(bench):
     managed = ZooKeeperRaft(bench.client)
     (why,) = managed.observe(bench.voters).unsupported
     assert "reconfigEnabled=true" in why
-    with pytest.raises(ChangeRefused, match="does not allow reconfig"):
+    with pytest.raises(ChangeRefused, match="reconfiguration is disabled"):
         managed.admit(bench.spare(0), bench.voters)
 
 

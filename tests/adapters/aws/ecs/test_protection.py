@@ -265,7 +265,7 @@ def test_without_its_record_nothing_is_locked() -> None:
     """Nobody could tell such a lock from the task's own protection."""
     ecs = Tasks()
     ecs.api.answers["tag_resource"] = refusal("AccessDeniedException")
-    with pytest.raises(ChangeRefused, match=f"refused the tag {TAG} on task 0"):
+    with pytest.raises(ChangeRefused, match=f"cannot add the {TAG} tag to task 0"):
         ecs.ours.lock(TASKS[:1], 120)
     assert ecs.until[TASKS[0]] is None
 

@@ -299,7 +299,9 @@ def test_a_task_without_an_address_is_not_there_yet() -> None:
 )
 def test_a_task_with_an_ipv6_address_alone_is_refused(changes: dict[str, Any]) -> None:
     alone = task(1, "ecs-svc/1", **{"attachments": [], **changes})
-    with pytest.raises(MissingResource, match=r"task 1 only has an IPv6 address.* subnets with"):
+    with pytest.raises(
+        MissingResource, match=r"task 1 has only an IPv6 address.* dual-stack subnets"
+    ):
         service([alone])[0].roster(None)
     starting = {**alone, "lastStatus": "PENDING"}
     assert service([starting])[0].roster(None).tasks == ()
@@ -387,7 +389,7 @@ def test_the_load_balancer_keeps_talking_to_the_proxy() -> None:
 def test_what_must_exist_is_named() -> None:
     with pytest.raises(MissingResource, match="no active service sample in the cluster c"):
         service([], status="INACTIVE")[0].roster(None)
-    with pytest.raises(MissingResource, match="no task of the service sample serves"):
+    with pytest.raises(MissingResource, match="service sample has no tasks serving"):
         service([], sets=[])[0].live()
 
 

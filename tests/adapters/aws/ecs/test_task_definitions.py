@@ -137,11 +137,13 @@ def test_what_is_not_there_is_an_invalid_request(client: Any) -> None:
     ecs = client("ecs")
     live = register(ecs)
     ours = definitions(ecs, live)
-    with pytest.raises(InvalidRequest, match="no revision 'sample:9'; name one of sample:1"):
+    with pytest.raises(
+        InvalidRequest, match=r"'sample:9' was not found\. Recent revisions: sample:1"
+    ):
         ours.resolve("sample:9")
     with pytest.raises(InvalidRequest, match="another family; this service runs sample"):
         ours.resolve("other:1")
-    with pytest.raises(InvalidRequest, match=r"no other revision was deployed .* No older one"):
+    with pytest.raises(InvalidRequest, match=r"no other revision that .* no older revisions"):
         ours.resolve("previous")
     gone = register(ecs)
     ecs.deregister_task_definition(taskDefinition=gone)
@@ -161,7 +163,7 @@ def test_a_revision_from_before_an_irreversible_deployment_must_not_serve_again(
     ecs = client("ecs")
     old, live = register(ecs, "sample:v1"), register(ecs, "sample:v2")
     known = definitions(ecs, live, Deployed(2, 1, irreversible=True))
-    assert "sample:1 may not be able to read the data" in known.why_not_back(old)
+    assert "sample:1 may not be able to read the current data" in known.why_not_back(old)
     assert known.why_not_back(live) == ""
     assert definitions(ecs, live, Deployed(2, 1)).why_not_back(old) == ""
 

@@ -144,7 +144,7 @@ def test_a_heartbeat_that_is_no_time_is_refused_by_its_column(table: Table) -> N
     table.add("10.0.0.1", age=3600)
     with (
         altered(table, "last_heartbeat TYPE date"),
-        pytest.raises(MissingResource, match="last_heartbeat of servers has the type date"),
+        pytest.raises(MissingResource, match="last_heartbeat column has type date"),
     ):
         registry(table.credentials).servers()
 
@@ -153,7 +153,7 @@ def test_a_network_is_no_address(table: Table) -> None:
     table.add("10.0.0.0/24")
     with altered(table, "ip_address TYPE inet USING ip_address::inet"):
         (said,) = registry(table.credentials).servers().unknown
-    assert "has the ip_address '10.0.0.0/24', which is not an IP address" in said
+    assert "has an invalid ip_address '10.0.0.0/24'" in said
 
 
 def test_nobody_is_alive(table: Table) -> None:
@@ -169,11 +169,11 @@ def test_what_cannot_be_believed_is_told(table: Table) -> None:
     again = table.add("10.0.0.6", grpc_address="10.0.0.6:50051")
     found = registry(table.credentials).servers()
     assert {server.raft_id for server in found.servers} == {new, again}
-    assert [said.split(" of the")[0] for said in found.unknown] == [
+    assert [said.split(" in the")[0].split(" as alive")[0] for said in found.unknown] == [
         "server 1",
         "server 2",
         "server 3",
-        f"servers {old} and {new}",
+        f"the servers table lists both {old} and {new}",
     ]
 
 
@@ -242,7 +242,7 @@ def test_the_session_says_who_it_is_and_cannot_write(table: Table) -> None:
     try:
         with (
             view_instead(table, "write()"),
-            pytest.raises(MissingResource, match=r"read-only transaction.*a view that only reads"),
+            pytest.raises(MissingResource, match=r"read-only transaction.*a read-only view"),
         ):
             registry(table.credentials).servers()
         assert table.run("SELECT * FROM wrote") == []
@@ -262,7 +262,7 @@ def test_a_rotated_password_is_read_again_once(table: Table) -> None:
 def test_a_wrong_password_is_told_without_it(table: Table, later: str) -> None:
     wrong = replace(table.credentials, password="of yesterday")
     secret = Secret(wrong, replace(wrong, password=later))
-    with pytest.raises(MissingResource, match="did not accept the user and password") as caught:
+    with pytest.raises(MissingResource, match="rejected the username and password") as caught:
         registry(secret).servers()
     assert secret.reads == 2
     told = "".join(traceback.format_exception(caught.value))
@@ -308,7 +308,7 @@ def test_what_a_person_must_mend(table: Table, broken: str, mended: str, said: s
 
 
 def test_another_database(table: Table) -> None:
-    with pytest.raises(MissingResource, match=r'"other" does not exist, 3D000\); correct dbname'):
+    with pytest.raises(MissingResource, match=r'"other" does not exist, 3D000\); fix dbname'):
         registry(table.credentials, dbname="other").servers()
 
 
@@ -360,7 +360,7 @@ def test_a_certificate_of_another_authority_is_refused(
     table: Table, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    with pytest.raises(MissingResource, match=r"not trusted.*database\.ca_file must hold"):
+    with pytest.raises(MissingResource, match=r"untrusted.*database\.ca_file must contain"):
         registry(table.credentials, ca=ca_file()).servers()
 
 
@@ -368,7 +368,7 @@ def test_without_a_file_the_systems_authorities_count(table: Table) -> None:
     asked = PostgresRegistry(
         Secret(table.credentials), region=REGION, port=PORT, tls="verify-full", ca_file=None
     )
-    with pytest.raises(MissingResource, match="a certificate that is not trusted"):
+    with pytest.raises(MissingResource, match="an untrusted certificate"):
         asked.servers()
 
 
@@ -377,12 +377,12 @@ def test_a_ca_file_that_cannot_be_used(table: Table, tmp_path: Path, content: st
     file = tmp_path / "ca.pem"
     if content is not None:
         file.write_text(content)
-    with pytest.raises(InvalidConfiguration, match=r"database\.ca_file: .*ca\.pem cannot be used"):
+    with pytest.raises(InvalidConfiguration, match=r"database\.ca_file: cannot load .*ca\.pem"):
         registry(table.credentials, ca=file).servers()
 
 
 def test_only_two_kinds_of_tls(table: Table) -> None:
-    with pytest.raises(InvalidConfiguration, match="'require' is neither verify-full nor off"):
+    with pytest.raises(InvalidConfiguration, match="must be verify-full or off, not 'require'"):
         registry(table.credentials, tls="require")
 
 

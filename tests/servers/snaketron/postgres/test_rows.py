@@ -40,22 +40,22 @@ def test_an_address_and_what_agrees_with_it(ip: str, grpc: str | None) -> None:
     [
         (
             row(7, ""),
-            "server 7 of the table servers has the ip_address '', which is not an IP address",
+            "server 7 in the servers table has an invalid ip_address ''",
         ),
-        (row(7, "10.0.1"), "has the ip_address '10.0.1', which is not an IP address"),
+        (row(7, "10.0.1"), "has an invalid ip_address '10.0.1'"),
         (
             row(7, "10.0.1.5:50051"),
-            "has the ip_address '10.0.1.5:50051', which is not an IP address",
+            "has an invalid ip_address '10.0.1.5:50051'",
         ),
-        (row(7, "node-7"), "correct or delete the row"),
-        (row(7, "10.0.1.5", port=50061), "has the grpc_port 50061, but raft.port is 50051"),
-        (row(7, "10.0.1.5", port=None), "has the grpc_port None"),
+        (row(7, "node-7"), "Fix or delete the row"),
+        (row(7, "10.0.1.5", port=50061), "has grpc_port 50061, but raft.port is 50051"),
+        (row(7, "10.0.1.5", port=None), "has grpc_port None"),
         (row(7, "10.0.1.5", "10.0.1.6:50051"), "the grpc_address '10.0.1.6:50051', which is"),
-        (row(7, "10.0.1.5", "http://10.0.1.6:50051"), "restart the node"),
-        (row(7, "10.0.1.5", "10.0.1.5:50052"), "'10.0.1.5:50052', which is another place"),
-        (row(7, "10.0.1.5", "node:50052"), "'node:50052', which is another place"),
-        (row(7, "10.0.1.5", "2001:db8::5"), "'2001:db8::5', which is another place"),
-        (row(7, "2001:db8::5", "[2001:db8::6]:50051"), "which is another place"),
+        (row(7, "10.0.1.5", "http://10.0.1.6:50051"), "Restart the node"),
+        (row(7, "10.0.1.5", "10.0.1.5:50052"), "not match its grpc_address '10.0.1.5:50052'"),
+        (row(7, "10.0.1.5", "node:50052"), "not match its grpc_address 'node:50052'"),
+        (row(7, "10.0.1.5", "2001:db8::5"), "not match its grpc_address '2001:db8::5'"),
+        (row(7, "2001:db8::5", "[2001:db8::6]:50051"), "not match its grpc_address"),
     ],
 )
 def test_a_row_that_contradicts_itself_is_told_and_not_used(given: Row, said: str) -> None:
@@ -70,8 +70,8 @@ def test_the_newest_of_those_at_one_address_counts() -> None:
     found = registered([row(12, "10.0.1.5"), row(3, "10.0.1.5"), row(9, "10.0.1.5")], PORT)
     assert found.servers == (Server("12", "10.0.1.5", "active"),)
     first, second = found.unknown
-    assert first.startswith("servers 3 and 9 of the table servers are both alive at 10.0.1.5")
-    assert second.startswith("servers 9 and 12")
+    assert first.startswith("the servers table lists both 3 and 9 as alive at 10.0.1.5")
+    assert second.startswith("the servers table lists both 9 and 12")
 
 
 def test_a_row_without_a_status_is_a_server() -> None:

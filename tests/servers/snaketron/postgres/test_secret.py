@@ -65,33 +65,41 @@ def without(*keys: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("written", "said"),
     [
-        (without("port"), r"lacks port; write a JSON object with host, port, username, pass"),
-        (without("username", "password"), r"lacks username, password; "),
-        (without("host", "port", "dbname"), r"lacks host, port, dbname; .* RDS manages by itself"),
-        ({**WRITTEN, "host": ""}, "lacks host; "),
-        ({**WRITTEN, "dbname": None}, "lacks dbname; "),
+        (
+            without("port"),
+            r"is missing port; .* JSON object with the keys host, port, username, pass",
+        ),
+        (without("username", "password"), r"is missing username, password; "),
+        (
+            without("host", "port", "dbname"),
+            r"is missing host, port, dbname; .*RDS-managed secrets",
+        ),
+        ({**WRITTEN, "host": ""}, "is missing host; "),
+        ({**WRITTEN, "dbname": None}, "is missing dbname; "),
         ({**WRITTEN, "port": "hunter2"}, "has a port that is not a number from 1 to 65535"),
         ({**WRITTEN, "port": 0}, "has a port that is not a number"),
         ({**WRITTEN, "port": 70000}, "has a port that is not a number"),
         ({**WRITTEN, "port": "５４３２"}, "has a port that is not a number"),
         ({**WRITTEN, "port": True}, "has a port that is not a number"),
-        ({**WRITTEN, "password": {"of": "hunter2"}}, "has a password that is not a string"),
-        (["hunter2"], "holds no JSON object"),
-        ("hunter2", "holds no JSON object"),
+        ({**WRITTEN, "password": {"of": "hunter2"}}, "has a non-string value for password"),
+        (["hunter2"], "is not a JSON object"),
+        ("hunter2", "is not a JSON object"),
     ],
 )
 def test_what_cannot_be_used_is_named_and_not_quoted(secrets: Any, written: Any, said: str) -> None:
     secrets.create_secret(Name=NAME, SecretString=json.dumps(written))
     with pytest.raises(MissingResource, match=said) as caught:
         DatabaseSecret(secrets, NAME)()
-    assert f"the database's secret {NAME} " in str(caught.value)
+    assert f"the database secret {NAME} " in str(caught.value)
     assert "hunter2" not in "".join(traceback.format_exception(caught.value))
 
 
 @pytest.mark.parametrize("content", [{"SecretString": "password=hunter2"}, {"SecretBinary": b"x"}])
 def test_what_is_no_json(secrets: Any, content: dict[str, Any]) -> None:
     secrets.create_secret(Name=NAME, **content)
-    with pytest.raises(MissingResource, match="holds no JSON object; write one with") as caught:
+    with pytest.raises(
+        MissingResource, match="is not a JSON object; store a JSON object with"
+    ) as caught:
         DatabaseSecret(secrets, NAME)()
     assert caught.value.__context__ is None or "hunter2" not in repr(vars(caught.value.__context__))
     assert "hunter2" not in "".join(traceback.format_exception(caught.value))
@@ -108,7 +116,7 @@ def test_a_secret_that_is_not_there(secrets: Any) -> None:
 def test_a_secret_that_may_not_be_read() -> None:
     api = Api("secretsmanager", get_secret_value=refusal("AccessDeniedException"))
     with pytest.raises(
-        MissingResource, match=r"AccessDeniedException.*allow the functions to read it"
+        MissingResource, match=r"AccessDeniedException.*functions have permission to read it"
     ):
         DatabaseSecret(api, NAME)()
     assert api.asked("get_secret_value") == [{"SecretId": NAME}]

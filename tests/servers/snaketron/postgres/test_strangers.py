@@ -60,7 +60,9 @@ def test_silence_is_given_up_in_time(
 ) -> None:
     with instead(address, talk, CREDENTIALS) as there:
         began = time.monotonic()
-        with pytest.raises(Transient, match=r"gave no answer within 0\.5 s; we ask again"):
+        with pytest.raises(
+            Transient, match=r"did not respond within 0\.5 s; the query will be retried"
+        ):
             registry(there, tls=tls, timeout=0.5).servers()
         assert 0.4 < time.monotonic() - began < 30
 
@@ -97,7 +99,9 @@ def test_a_connection_that_is_closed_passes(
 def test_what_passes(address: str, code: str, text: str) -> None:
     with (
         instead(address, saying(refusal(code, text)), CREDENTIALS) as there,
-        pytest.raises(Transient, match=rf"could not answer \({text}, {code}\); we ask again"),
+        pytest.raises(
+            Transient, match=rf"could not run the query \({text}, {code}\); .* be retried"
+        ),
     ):
         registry(there, tls="off").servers()
 
@@ -114,14 +118,22 @@ def test_a_trouble_after_the_sign_in(address: str) -> None:
 @pytest.mark.parametrize(
     ("tls", "talk", "said"),
     [
-        ("verify-full", saying(b"N"), "does not speak TLS; switch TLS on there"),
-        ("verify-full", saying(b"HTTP/1.1 400 Bad Request\r\n\r\n"), r"\(it answered with b'H'\)"),
-        ("verify-full", saying(b"S" + b"no TLS at all" * 9), "the TLS handshake failed"),
-        ("off", saying(b"HTTP/1.1 400 Bad Request\r\n\r\n"), "announced a message of 14"),
-        ("off", saying(b"?" + struct.pack("!i", 4)), "does not answer as PostgreSQL does"),
+        ("verify-full", saying(b"N"), "does not accept TLS. Enable TLS on the database"),
+        (
+            "verify-full",
+            saying(b"HTTP/1.1 400 Bad Request\r\n\r\n"),
+            r"\(unexpected response b'H'\)",
+        ),
+        ("verify-full", saying(b"S" + b"no TLS at all" * 9), "the TLS handshake with .* failed"),
+        ("off", saying(b"HTTP/1.1 400 Bad Request\r\n\r\n"), "invalid message length of 14"),
+        ("off", saying(b"?" + struct.pack("!i", 4)), "did not return a valid PostgreSQL response"),
         ("off", saying(message(b"R", struct.pack("!i", 7))), "Authentication method 7"),
-        ("off", saying(message(b"R", struct.pack("!i", 10) + b"X\0\0")), "as PostgreSQL does"),
-        ("off", saying(b"R" + struct.pack("!i", -9)), "announced a message of -13 bytes"),
+        (
+            "off",
+            saying(message(b"R", struct.pack("!i", 10) + b"X\0\0")),
+            "valid PostgreSQL response",
+        ),
+        ("off", saying(b"R" + struct.pack("!i", -9)), "invalid message length of -13 bytes"),
     ],
 )
 def test_what_is_no_postgresql_of_ours(
@@ -145,6 +157,6 @@ def test_a_host_that_does_not_exist() -> None:
         socket.gaierror(socket.EAI_NONAME, "Name or service not known"), CREDENTIALS, 2
     )
     assert isinstance(error, MissingResource)
-    assert "this host does not exist; correct host in the secret" in str(error)
+    assert "host not found. Fix host in the secret" in str(error)
     error = translated(socket.gaierror(socket.EAI_AGAIN, "Try again"), CREDENTIALS, 2)
     assert isinstance(error, Transient)
