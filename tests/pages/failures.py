@@ -26,8 +26,9 @@ from tests.pages.blocks import ROOT
 from tests.sample import DEFINITION
 
 GOLDEN = ROOT / "tests" / "testdata" / "failures.txt"
-NOTHING, UNDONE = "Nothing was touched", "Its tasks hold all votes"
-RESTORED, HELD = "Now running: sample:11 (3 tasks). The votes stay locked", "It is held"
+NOTHING, UNDONE = "Nothing was touched", "All voters run that revision"
+RESTORED = "Now running: sample:11 (3 tasks). The voters remain locked"
+HELD = "The deployment is held"
 Prepare = Callable[[World], object]
 
 
@@ -170,7 +171,7 @@ FAILURES = {
     ),
     "the account has too many deployments": Failure(
         "Transient",
-        "quota",
+        "Service Quotas",
         NOTHING,
         "",
         refuses(_CREATE, "DeploymentLimitExceededException", "too many in this account"),
@@ -214,7 +215,7 @@ FAILURES = {
     ),
     "a hook may not answer": Failure(
         "RolloutFailed",
-        "log of its function",
+        "its Lambda function's logs",
         UNDONE,
         "",
         refuses(
@@ -230,9 +231,9 @@ FAILURES = {
         "",
         both(_SMOKE, answers("lambda:invoke", lambda **_: {"Payload": io.BytesIO(_NO)})),
     ),
-    "nobody approves": Failure("NotApproved", "nobody approved", UNDONE, "", asked(approval=True)),
+    "nobody approves": Failure("NotApproved", "was not approved", UNDONE, "", asked(approval=True)),
     "nobody approves the handover": Failure(
-        "NotApproved", "the handover within 15", UNDONE, "", asked(approval=["before-handover"])
+        "NotApproved", "the handover was not approved within 15", UNDONE, "", asked(approval=["before-handover"])
     ),
     "it takes too long": Failure(
         "DeadlinePassed",
@@ -243,21 +244,21 @@ FAILURES = {
     ),
     "a person stops it": Failure("StoppedByRequest", "AllowTraffic", UNDONE, "stop:deployment@66"),
     "a newer deployment replaces it": Failure(
-        "StoppedForAnother", "execution replace", "It was rolled back", "replace@60"
+        "StoppedForAnother", "execution replace", "The deployment was rolled back", "replace@60"
     ),
     "somebody deploys past quorumshift": Failure(
-        "ReplacedByAnother", "superseded", "now belong to", "", a_person_deploys(20), "ecs"
+        "ReplacedByAnother", "superseded", "has taken over", "", a_person_deploys(20), "ecs"
     ),
     "a person changes the listener": Failure(
-        "TrafficAstray", "no target group", "nothing is undone", "misled@100+600"
+        "TrafficAstray", "does not forward to any target group", "was not rolled back", "misled@100+600"
     ),
     "somebody protects an old task for hours": Failure(
-        "CannotRollBack", "protects 10.0.0.2", "goes on to its end", "protect@85+13000#1"
+        "CannotRollBack", "protection on 10.0.0.2", "will run to completion", "protect@85+13000#1"
     ),
     "the votes cannot go back": Failure(
         "RollbackFailed",
         "d-000000001",
-        "its rollback is",
+        "rollback deployment d-000000001-UNDO",
         "stop:deployment@70 outage:raft@70+20000",
     ),
     "rolling: an alarm": Failure(
@@ -267,11 +268,11 @@ FAILURES = {
         "TasksDoNotStart", "3 new tasks", RESTORED, "bad:crashes@0", engine="rolling:double"
     ),
     "rolling: a new node never joins": Failure(
-        "NodeNotReplaced", "for 15 minutes", RESTORED, "bad:joins@0", engine="rolling:static"
+        "NodeNotReplaced", "after 15 minutes", RESTORED, "bad:joins@0", engine="rolling:static"
     ),
     "rolling: somebody else's node never joins": Failure(
         "DeploymentHeld",
-        "for 15 minutes",
+        "after 15 minutes",
         HELD,
         "bad:joins@0",
         engine="rolling:double,outside,hold",
@@ -279,7 +280,7 @@ FAILURES = {
     "rolling: somebody deploys another revision meanwhile": Failure(
         "ReplacedByAnother",
         "superseded",
-        "The votes stay locked",
+        "The voters remain locked",
         "update@20",
         engine="rolling:double",
     ),

@@ -116,7 +116,7 @@ SITUATIONS = {
     ("docs/reference/monitoring.md", "What the guard has done", "history"): guarded(
         deploying_for=60
     ),
-    (RUNBOOK, "A deployment waits", "status"): BAKING,
+    (RUNBOOK, "A deployment is waiting", "status"): BAKING,
     (RUNBOOK, "A version was rolled back", "report"): after(DEPLOYS, ENDS, faults=CRASHES),
     (RUNBOOK, "A version was rolled back", "status"): after(
         DEPLOYS, ENDS, shape="static,hold", faults="bad:crashes@0"
@@ -125,7 +125,7 @@ SITUATIONS = {
     (RUNBOOK, "The quorum is lost", "status"): after(hangs(2, 3), 60),
     (RUNBOOK, "A hotfix must go out now", "resume"): after(DEPLOYS, 120),
     (RUNBOOK, "A hotfix must go out now", "status"): after(hangs(1, 2, 3), DEPLOYS, 120),
-    (RUNBOOK, "The data are lost", "recover"): emptied,
+    (RUNBOOK, "Data was lost", "recover"): emptied,
     (RUNBOOK, "The guard is broken", "status"): after(hangs(1, 2, 3), 60),
     ("docs/deploy.md", "A bad version", "watch"): guarded(deploying_for=1, faults=CRASHES, code=3),
 }
@@ -135,7 +135,7 @@ BLOCKS = {
     if one.language == "console"
 }
 INSTALLS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "install"]
-LIST = BLOCKS.pop(("docs/reference/operations.md", "Several guards, and no file", "list"))
+LIST = BLOCKS.pop(("docs/reference/operations.md", "Manage guards without a configuration file", "list"))
 """They need a stage: tests/rehearsal/test_rolling_commands.py."""
 BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
 """Compared in tests/rehearsal/test_documented_service.py."""

@@ -99,5 +99,5 @@ def test_the_checks_on_the_page_can_be_configured() -> None:
 
 
 def test_the_comparisons_on_the_page_can_be_configured() -> None:
-    (block,) = (one for one in blocks() if one.heading == "Green against blue")
+    (block,) = (one for one in blocks() if one.heading == "Compare green with blue")
     assert len(load(ETCD, tomllib.loads(block.text)).checks) == 3

@@ -12,10 +12,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from awsstage.testing.service import until
-from tests.pages.blocks import in_block
+from tests.pages.blocks import ROOT, in_block
 from tests.rehearsal.plain_container import without_user_namespaces
 
 PAGE = "docs/try-it.md"
+ROLLED_BACK = "Rolled back to etcd:v2: etcd:bad failed"
 COMMAND = (sys.executable, "-m", "quorumshift.cli.main")
 
 
@@ -71,7 +72,8 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
             step("Watch or skip the bake")
             assert "Deployed" in good.result()
 
-            assert "Rolled back (TasksDoNotStart)" in step("4. Deploy a bad version", 3)
+            assert ROLLED_BACK in step("4. Deploy a bad version", 3)
+            assert ROLLED_BACK in (ROOT / PAGE).read_text()
             printed = step("5. Find out why")
         finally:
             process.terminate()
@@ -80,4 +82,4 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
     actions = re.findall(r"(?m)^[\d-]+ [\d:]+ +(release|roll back|skip baking) ", printed)[::-1]
     assert actions[:6] == ["release", "skip baking", *["release"] * 3, "roll back"], printed
     assert "flag provided but not defined" in (tmp_path / "rollback.html").read_text()
-    assert "| The cluster serves." in log.read_text()
+    assert "| The cluster is available." in log.read_text()
