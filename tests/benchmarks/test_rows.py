@@ -12,7 +12,7 @@ def result(
     return {
         "outcome": outcome,
         "versionServed": "2" if outcome == "Deployed" else "1",
-        "cause": "exit; tolerance is 0",
+        "cause": "exit; tolerate 0 failures",
         "requests": {"failed": failed},
         "writes": {"lost": lost},
         "leader": {"lostSeconds": 1.25},

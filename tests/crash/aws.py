@@ -353,7 +353,7 @@ class Aws:
         """Whether it claims nothing about the traffic, because a later deployment really has
         started. That one may have ended again before the message arrives."""
         later = list(self._engine.all)[1:]
-        return any(f"now belong to deployment {one}, so" in message for one in later)
+        return any(f"Deployment {one} has taken over, so" in message for one in later)
 
     def _describe_alarms(self, AlarmNames: list[str], **_: Any) -> dict[str, Any]:
         return {

@@ -39,7 +39,7 @@ _MAY_BE_EMPTY = ("list_builds_for_project", "get_item")
 """What AWS itself may answer with nothing: there a proxy's page is refused before it is read."""
 _LEAVE_TRACES = ("get_task_protection", "observe")
 """Reads that the world remembers."""
-SILENT = RaftView((), Membership.UNKNOWN, {}, ("No voter told the member list.",))
+SILENT = RaftView((), Membership.UNKNOWN, {}, ("No voter returned the member list.",))
 _REFUSALS = (botocore.exceptions.ClientError, ChangeRefused, Transient)
 
 

@@ -107,7 +107,8 @@ def test_recover_offers_nothing_while_a_task_has_data():
 def test_an_overdue_bootstrap_is_reported_once_and_happens_when_it_can():
     world = ran("outage:nodes@0+1500")
     assert subjects(world) == ["the bootstrap is overdue"]
-    assert "raft.bootstrap_port from 10.0.0.1, 10.0.0.2 and 10.0.0.3" in world.aws.messages[0][2]
+    expected = "from 10.0.0.1, 10.0.0.2 and 10.0.0.3 to POST /member on raft.bootstrap_port"
+    assert expected in world.aws.messages[0][2]
     assert world.cluster.leads()
 
 

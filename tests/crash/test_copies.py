@@ -27,7 +27,7 @@ class BlueGreen(WithCopies, World):
 def test_sound_copies_are_deployed_and_the_message_says_what_was_compared():
     world = BlueGreen()
     assert world.ends() == "Deployed"
-    assert "Copies of the data pass The copies of 3 members agree in their keys." in world.told
+    assert "Copies of the data pass Data matches on 3 members (compared their keys)." in world.told
     assert world.compared == 2 + 3 + 3  # two checks, and before each admission and removal
 
 
@@ -35,14 +35,14 @@ def test_copies_that_differ_refuse_the_deployment():
     world = BlueGreen()
     world.held[world.follower] = DAMAGED
     assert (world.ends(), world.given_up) == ("Failed", [])
-    assert f"The copy of {world.follower} differs from the majority's" in world.told
+    assert f"The data on {world.follower} differs from the majority" in world.told
 
 
 def test_a_green_copy_that_is_not_whole_rolls_back_before_blue_is_given_up():
     world = BlueGreen()
     world.spoils = True
     assert (world.ends(), world.given_up, world.copies()) == ("RolledBack", [], [WHOLE] * 3)
-    assert "That copy is the new version's" in world.told
+    assert "The affected node runs the new version" in world.told
 
 
 @pytest.mark.parametrize("trouble", ["blind", "alarm"])

@@ -58,4 +58,4 @@ def test_a_retirement_starts_one_deployment(engine):
 def test_an_approval_is_awaited_only_while_the_deadline_allows(days, count):
     world, _ = after_a_notice(CODEDEPLOY, days, approve=("before-traffic",))
     assert [one.ended.at for one in deployments(world)] == ["Deployed"] * count
-    assert any("AWS retires" in text for _, _, text in world.aws.messages)
+    assert any("AWS is retiring" in text for _, _, text in world.aws.messages)

@@ -36,7 +36,7 @@ def test_a_protected_blue_task_that_outlasts_the_deadline_is_named(engine: str) 
         "started",
         "failed (CannotRollBack)",
     ]
-    assert "somebody else protects 10.0.0.2" in world.aws.messages[1][2]
+    assert "protection on 10.0.0.2 was set outside quorumshift" in world.aws.messages[1][2]
     assert not [text for _, _, text in world.aws.messages[1:] if "and rolled back" in text]
     assert not [name for name in ran.ends if "-blue-" in name]
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 FINAL = ("deployed", "rolled back", "failed", "replaced")
 """How messages begin that tell an end."""
 TELL_AN_END = ("NotifySucceeded", "NotifyRolledBack", "NotifyFailed")
-UNDONE = "This could not be done"
+UNDONE = "A cleanup step failed"
 """How an ending begins to say what it could not put in order."""
 MOST_EVENTS = 25_000
 """Of one execution (Step Functions' quotas)."""

@@ -79,13 +79,18 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (ONE, three(), {"n1": DOWN}, ""),  # the guard replaces it
         (ONE, three(), {"n2": DOWN}, ""),  # the guard judges it
         (OLD, None, TWO, "`quorumshift doctor`"),
-        (OLD, None, {**SAID, "n1": STARTS, "n2": STARTS}, "s2. If they are broken, deploy a fix"),
-        ("new1 | new1 | new1", three(), SAID, "s2. If they are broken, deploy a fix"),
+        (
+            OLD,
+            None,
+            {**SAID, "n1": STARTS, "n2": STARTS},
+            "s2. If the nodes are broken, deploy a fix",
+        ),
+        ("new1 | new1 | new1", three(), SAID, "s2. If the nodes are broken, deploy a fix"),
         ("good0 | > good0 | > good0", None, {}, "why s1 and s2 cannot start"),
         (OLD, None, {"state": UNLOCK}, "`quorumshift resume`"),
         (OLD, None, {"state": UNLOCK, **TWO}, "`quorumshift resume`"),
-        (f"{ONE}@761", three(), {**SAID, "n2": STARTS}, "wait for the new task of s2"),
-        (f"{ONE}@760", three(), {**SAID, "n2": STARTS}, "s2. If it is broken, deploy a fix"),
+        (f"{ONE}@761", three(), {**SAID, "n2": STARTS}, "wait for the new task in s2"),
+        (f"{ONE}@760", three(), {**SAID, "n2": STARTS}, "s2. If the task is broken, deploy a fix"),
         (ONE, three(), {"n0": DOWN, "n1": DOWN, "n2": STARTS}, "`quorumshift unlock s0 s1`"),
         (BEGUN, three(), {**SAID, "n2": STARTS}, "`quorumshift unlock s1 s2`"),
         (f"{WAITS} | > new1", FIVE, {**SAID, "n3": STARTS}, "`quorumshift unlock s1 s2`"),
@@ -151,7 +156,10 @@ def test_a_deployment_may_begin_in_an_outage_unless_it_could_stop_nodes_that_ser
 def test_new_tasks_get_four_minutes_before_a_fix_is_advised(began, unlock, fix):
     known, keys = three(began=began), {**SAID, "n1": STARTS}
     found = advice("new1 | new1 | new1", known, state={"unlock": unlock}, **keys)
-    assert (found.startswith("read the logs of s1 and s2"), "deploy a fix" in found) == (True, fix)
+    assert (found.startswith("check the logs for s1 and s2"), "deploy a fix" in found) == (
+        True,
+        fix,
+    )
 
 
 @pytest.mark.parametrize(
@@ -173,8 +181,8 @@ def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():
         return advice("good0 good0 good0", None, limits, desired=3, **keys)
 
     assert "`quorumshift replace 1`" in managed(n1=DOWN)
-    assert "find out why n1 and n2 do not answer" in managed(**SAID, **LOCAL)
-    assert "by hand" in managed(n1=DEAD, n2=DEAD, **LOCAL)
+    assert "find out why n1 and n2 did not respond" in managed(**SAID, **LOCAL)
+    assert "recover manually" in managed(n1=DEAD, n2=DEAD, **LOCAL)
     recovers = replace(MANAGED, recovers=True)
     assert "`quorumshift recover`" in managed(recovers, n1=DEAD, n2=DEAD, **LOCAL)
     assert "`quorumshift doctor`" in managed(n0=DOWN, **TWO)
@@ -184,14 +192,14 @@ def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():
 def test_a_lost_quorum_gets_the_guards_advice():
     lost, other = Gap(QUORUM_LOST, "", "recover"), Gap("no-slots", "", "remove it")
     assert (with_advice(lost, "wait").fix, with_advice(other, "wait")) == ("wait", other)
-    assert "read the nodes' logs" in with_advice(lost, "").fix
+    assert "check the node logs" in with_advice(lost, "").fix
     (gap,) = gaps_of(observation(OLD, desired=1, **SAID, **LOCAL), STATIC)
     assert "`quorumshift replace s1`" in gap.fix
     held = three(**HELD, ended_by=EndedBy.CHECK)
     (gap,) = gaps_of(observation(ONE, held, desired=1, **SAID, **LOCAL), STATIC)
     assert gap.fix == held.ways_out()
     gone = replace(observation(OLD, desired=1, **SAID, **LOCAL), missing=("s3",))
-    assert "read the nodes' logs" in [*gaps_of(gone, STATIC)][-1].fix
+    assert "check the node logs" in [*gaps_of(gone, STATIC)][-1].fix
 
 
 def test_nodes_that_only_we_do_not_reach_have_not_cost_the_quorum():
@@ -309,4 +317,4 @@ def test_a_node_is_named_by_its_service_only_if_that_is_its_own():
 def test_the_network_is_not_suspected_if_every_node_answers():
     unready = says(complaint="it is not ready")
     said = advice(OLD, n1=unready, n2=unready, **DECLARED)
-    assert said.startswith("read the logs of s1 and s2")
+    assert said.startswith("check the logs for s1 and s2")

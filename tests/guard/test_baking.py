@@ -18,7 +18,7 @@ STATIC = Limits(managed=False, node_seconds=900, bake_seconds=300, roll_back_oth
 MANAGED = replace(STATIC, managed=True)
 MIXED, NEW = "good0 good0 new1 > new1", "s0/new1/2"
 PROVES = version("new1").key_of_images
-WHY = "n2 must vote for 300 s to prove its version."
+WHY = "n2 is baking and must stay healthy for 300 s."
 
 
 def proving(seen, known, memory):

@@ -75,7 +75,7 @@ def test_a_poll_has_what_the_views_show():
     assert (poll.cluster.at, poll.verdict.evidence.leader) == (1000.0, "n1")
     assert (poll.healthy, poll.health[:6]) == (("s1/good0/0", FIRST), "2 of 3")
     assert (poll.waits_for, [one.address for one in poll.due]) == (
-        "It is not healthy.",
+        "The node is unhealthy.",
         ["n0", "n1"],
     )
     assert (poll.phase, poll.rule, found.rolls_back) == (Phase.REPLACING, None, False)
@@ -117,7 +117,7 @@ def test_nothing_is_released_before_the_cluster_has_been_steady():
     assert step(decided(BEGUN, memory={"steady_since": 990.0})) == "release n1"
     found = decided(BEGUN, memory={"steady_since": 991.0})
     assert (step(found), found.poll.memory.progress_at) == (Rule.STABILISING, 900.0)
-    assert found.poll.waits_for == "The cluster must stay healthy for a moment."
+    assert found.poll.waits_for == "Waiting for the cluster to stabilize."
     assert step(decided(BACK, turned(), memory={"steady_since": 991.0})) is Rule.STABILISING
 
 
@@ -198,8 +198,8 @@ def test_a_rejection_is_no_approval():
     found = decided(BEGUN.replace("good0", "fix0"), final, seen={"checks": rejected})
     assert step(found) is Rule.APPROVAL
     assert (place_of(TRAFFIC), place_of(HANDOVER)) == (
-        "before the first node",
-        "after the first node",
+        "before replacing the first node",
+        "after replacing the first node",
     )
 
 
@@ -424,7 +424,7 @@ def test_and_ecs_has_stopped_the_last_old_task():
 def test_and_the_copies_agree(memory, rule):
     found = decided(ALL, three(final=True), COMPARES, memory=memory)
     assert (ending(found), found.poll.rule, found.move.compare) == (GOES_ON, rule, not memory)
-    assert "copies" in found.poll.waits_for or "copy" in found.poll.waits_for
+    assert " data " in found.poll.waits_for
     assert decided(ALL, limits=COMPARES, memory=compared(ALL)).poll.phase is Phase.DEPLOYED
     assert decided(OLD, turned(), COMPARES).poll.phase is Phase.ROLLED_BACK
 
@@ -465,7 +465,7 @@ def test_a_bad_deployment_that_has_no_task_yet_holds_the_next_one_too():
         text, known = "new1 | new1 | good0 > fix2", three("new1 new1", bad=("fix2",))
         return decided(text, known, memory={"progress_at": since}).poll.meaning
 
-    assert (meaning(101.0), meaning(100.0).cause) == (WAIT, "the fix has not reached s2")
+    assert (meaning(101.0), meaning(100.0).cause) == (WAIT, "the fix has not been deployed to s2")
 
 
 STRAGGLES = "good0 | good0 | good0 > new9"
@@ -502,7 +502,7 @@ def test_our_pinned_revision_gets_its_tags_back_before_any_node_is_replaced():
     found = decided("pin1 > pin2 | good0 > new1 | good0", known, seen={"state": state})
     assert (found.unpins, found.move.step) == (("s0",), None)
     assert found.poll.memory.targets == each(target, "- new1")
-    assert found.poll.waits_for == "s0 must get the image that the tag names now."
+    assert found.poll.waits_for == "Redeploying s0 with the image that the tag now points to."
 
 
 def test_an_execution_takes_the_tasks_from_its_cache_only_while_it_waits():
@@ -690,7 +690,7 @@ def test_a_voter_is_not_given_up_for_one_missed_reply():
         return decided(text, None, limits, memory={"silent_since": {}}, **keys)
 
     move = after(ONE, n1=DOWN).move
-    assert (move.reason, move.step, len(move.due)) == ("n1 has just stopped answering.", None, 2)
+    assert (move.reason, move.step, len(move.due)) == ("n1 just stopped responding.", None, 2)
     assert step(after(ONE)) == "release n1"
     assert step(after(SWAP, MANAGED, n3=OUTSIDE)) == "admit n3"
     dead = "good0 good0 good0:failed new1 > new1"

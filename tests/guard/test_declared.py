@@ -51,7 +51,7 @@ def turn(text, gate=None, **keys):
         ("good0 good0 new1 new1 > new1", {"n3": STARTS}, Rule.SUCCESSOR_NOT_READY),
         (OLD, {"service": {"surges": False}}, "release n0"),
         (OLD, {"n1": NO}, "release n1"),
-        (OLD, {"n1": UNLOCKED}, "ECS has not stopped n1 yet."),
+        (OLD, {"n1": UNLOCKED}, "Waiting for ECS to stop n1."),
     ],
 )
 def test_in_one_service_a_ready_node_waits_for_its_successor(text, keys, then):
@@ -64,7 +64,7 @@ def test_only_a_new_task_beyond_the_desired_count_is_a_successor():
 
 
 def test_the_wait_for_it_names_the_service():
-    assert moved(OLD, **DECLARED).reason == "s0 has no new task that is ready."
+    assert moved(OLD, **DECLARED).reason == "Waiting for a new task in s0 to become ready."
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_a_scale_in_is_drained_although_nobody_deploys():
         (ONE, ECHO, Rule.ONE_AT_A_TIME),
         (ONE, {**ECHO, "n2": STARTS}, Rule.ONE_AT_A_TIME),
         (BEGUN, {"n1": NO, "n2": NO}, Rule.QUORUM_NEEDS_IT),
-        (BEGUN, {"n1": STARTS, "n2": NO}, "ECS has not stopped n1 yet."),
+        (BEGUN, {"n1": STARTS, "n2": NO}, "Waiting for ECS to stop n1."),
         (SWAP, {**BESIDE, "n1": DOWN, "n2": NO}, "release n1"),
         (SOME_BAD, {"n1": NO, "n2": NO, **BAD}, "release n1"),
         (ALL_BAD, {**ECHO, "n2": NO, **BAD}, Rule.QUORUM_NEEDS_IT),
@@ -226,15 +226,19 @@ def test_a_service_of_several_counts_as_so_many_nodes():
     ("keys", "volumes", "said"),
     [
         (ALL_NO, "s0 s1 s2 s3 s4", "`quorumshift unlock s0`"),
-        (ALL_NO, "s0 s1 s2 s3 s4", "let its successor start"),
+        (ALL_NO, "s0 s1 s2 s3 s4", "wait for the replacement to start"),
         ({**ALL_NO, "n1": DOWN, "n2": DOWN}, "s0 s1 s2 s3 s4", "`quorumshift unlock s1 s2`"),
         ({"n1": NO, "n2": NO, "n3": NO}, "s0 s1 s2 s3 s4", "`quorumshift unlock s1`"),
-        (ALL_NO, "s0", "stop no task, because the data end with the tasks"),
+        (ALL_NO, "s0", "leave all tasks running, because stopping a task deletes its data"),
         ({"n1": NO, "n2": NO}, "", "`quorumshift unlock s1`"),
         ({**ALL_NO, "n1": DOWN, "n2": DOWN}, "", "`quorumshift unlock s1 s2`"),
-        ({"n1": NO, "n2": NO, "n3": NO}, "", "stop no task"),
-        ({**ALL_NO, "n0": DEAD, "n1": DOWN, "n2": DOWN}, "", "stop no task"),
-        ({**ALL_NO, "n0": {**NO, "task": None}, "n1": DOWN, "n2": DOWN}, "", "stop no task"),
+        ({"n1": NO, "n2": NO, "n3": NO}, "", "leave all tasks running"),
+        ({**ALL_NO, "n0": DEAD, "n1": DOWN, "n2": DOWN}, "", "leave all tasks running"),
+        (
+            {**ALL_NO, "n0": {**NO, "task": None}, "n1": DOWN, "n2": DOWN},
+            "",
+            "leave all tasks running",
+        ),
         (
             {**dict.fromkeys(ALL_NO, says(leader=None)), "cluster": {}},
             "",
@@ -333,7 +337,7 @@ def test_a_no_of_spare_takes_no_nodes_time_and_is_held_at_the_deadline(known, ke
 def test_then_the_operator_judges_whether_a_new_node_is_the_cause(text, known, keys, stop):
     seen = observation(text, known, **{"n0": NEEDED, "n1": NEEDED, **CLUSTER} | keys)
     said = next_step(seen, STATIC)
-    assert said.endswith("run `quorumshift stop`") if stop else not said
+    assert "run `quorumshift stop` if a new node" in said if stop else not said
 
 
 def test_a_task_that_ends_between_two_reads_breaks_no_advice():
@@ -341,7 +345,9 @@ def test_a_task_that_ends_between_two_reads_breaks_no_advice():
     seen = observation(f"good0 {OLD}", desired=3, **keys)
     (service,) = seen.services
     service = replace(service, planned=replace(service.planned, keeps_data=False))
-    assert next_step(replace(seen, services=(service,)), STATIC).startswith("stop no task")
+    assert next_step(replace(seen, services=(service,)), STATIC).startswith(
+        "leave all tasks running"
+    )
 
 
 @pytest.mark.parametrize(

@@ -76,7 +76,7 @@ JOINS = observed(SWAP, record(), desired=3, n3=OUTSIDE)
 VOTES = observed(SWAP, record(), desired=3, n3=UNLOCKED)
 MANAGED = {"managed": True}
 PROMOTES = {"managed": True, "votes_by_itself": True}
-CHECK = HookResult("s2", True, "s2 has got its vote.")
+CHECK = HookResult("s2", True, "s2 is now a voter.")
 
 
 def test_a_decision_is_saved_over_the_state_that_was_read():
@@ -84,7 +84,7 @@ def test_a_decision_is_saved_over_the_state_that_was_read():
     plan = deployment.decide_and_save(known)
     assert plan == Plan(plan.known, change=Save(plan.known.decision.state, known.polled.stored))
     assert plan.known.poll == replace(known.poll, cache=known.polled.cache)
-    assert plan.known.decision.poll.waits_for == "s2 is being checked."
+    assert plan.known.decision.poll.waits_for == "Running checks on s2."
 
 
 @rows(
@@ -219,11 +219,11 @@ def joined(record=RUNNING, name="s2", **keys):
 
 
 def test_a_new_node_is_checked():
-    passed = HookResult("s2/abc", True, "s2 has got its vote.")
+    passed = HookResult("s2/abc", True, "s2 is now a voter.")
     after = changed(
         joined(), memory={"checked": ("s2/new1/0",)}, notes={"unstored_check": passed}, pause=0
     )
-    check = CheckNode("n2", RUNNING.deployment(), passed, node="s2", why="It has got its vote.")
+    check = CheckNode("n2", RUNNING.deployment(), passed, node="s2", why="The node is now a voter.")
     assert deployment.check_new_node(joined()) == Plan(after, [check])
 
 

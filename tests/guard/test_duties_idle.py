@@ -223,7 +223,7 @@ def test_the_repair_loop_is_started(known):
 
 
 def test_the_watch_is_started_after_a_deployment():
-    start = StartExecution(Machine.REPAIR, "mine", "watch", why="A deployment has just ended.")
+    start = StartExecution(Machine.REPAIR, "mine", "watch", why="A deployment just finished.")
     assert idle.start_repair_or_watch(WATCHED) == Plan(WATCHED, [start])
 
 
@@ -267,7 +267,7 @@ MAINTAINS = reconciling(invocation={"maintains": True}, maintenance=(RETIRING, E
 def test_a_due_node_is_restarted(bake, failure, more):
     observation = with_state(HEALTHY, watch=replace(WATCH, failure=failure))
     known = changed(MAINTAINS, observation=observation, limits={"bake_seconds": bake})
-    why = "AWS retires s1, and may stop it from 1970-01-01 00:24 UTC."
+    why = "AWS is retiring s1, and may stop it as early as 1970-01-01 00:24 UTC."
     request = {"description": why, "initiator": "AWS", "restart": "s1", "due": {"task": "retiring"}}
     start = StartExecution(Machine.DEPLOY, "mine", "due", request | more, why=why)
     assert idle.replace_due_nodes(known).actions == [start, Append(Journal.DUE, RETIRING)]
@@ -308,7 +308,7 @@ def replacing(task, at=1000.0):
 def test_a_replacement_is_finished_when_its_node_has_left():
     known = replacing("gone")
     finish = FinishReplacement(
-        known.observation.facts.observation, node="gone", why="The node has left."
+        known.observation.facts.observation, node="gone", why="The node has left the cluster."
     )
     assert idle.finish_replacement(known) == Plan(known, [finish])
     assert idle.finish_replacement(replacing("1")) is None
@@ -337,7 +337,7 @@ def test_a_hung_node_that_holds_up_urgent_maintenance_is_restarted_first(down, r
     known = changed(
         MAINTAINS, observation=five, maintenance=(replace(RETIRING, rule=rule, at=at), ENDED)
     )
-    why = "A node of s2 hangs, and holds up those that AWS is going to stop."
+    why = "An unresponsive node in s2 is blocking the replacement of nodes that AWS will stop."
     request = {
         "description": why,
         "initiator": "AWS",

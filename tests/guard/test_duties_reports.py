@@ -52,8 +52,8 @@ def test_the_end_of_an_unlock_is_reported():
     {
         "at rest": (
             HEALTHY,
-            "run `quorumshift rollback`, unless you know of another cause than the version. "
-            "This was seen just after deployment r-1: s1 crashed",
+            "run `quorumshift rollback`, unless you know that the new version is not the cause. "
+            "Shortly after deployment r-1, s1 crashed",
         ),
         "in a hold": (observed(ONE_NEW, HELD), LOOK_OUTSIDE),
     },
@@ -73,7 +73,9 @@ def test_no_late_failure_is_reported(watch):
 
 def test_an_outage_counts_as_reported_only_after_its_message():
     message, note = reports.outage_messages(reconciling(OUTAGE, reported_outages=()))
-    assert message.text.startswith("s1 and s2 do not report healthy. Next: read the log of s1")
+    assert message.text.startswith(
+        "s1 and s2 are unhealthy or unreachable. Next: check the logs for s1"
+    )
     assert note == Rewrite(Journal.OUTAGES, (Told("s1 s2", 1000),), may_fail=True)
     assert reports.outage_messages(reconciling(OUTAGE, reported_outages=note.values)) == []
 
@@ -185,7 +187,7 @@ def test_what_both_observations_show_gets_one_message(first, second, changes, co
 def test_a_failed_step_is_a_gap_that_is_not_repeated_at_once():
     notes = {"failed": ("denied.",)}
     message, note = gaps(HEALTHY, HEALTHY, notes=notes).actions
-    assert message.gaps[0].cause == "A step of the guard has failed: denied"
+    assert message.gaps[0].cause == "A guard action failed: denied"
     assert note == Rewrite(Journal.GAPS, (Told("lock-failed", 1000),), may_fail=True)
     assert gaps(HEALTHY, HEALTHY, notes=notes, reported_gaps=note.values).actions == []
 

@@ -27,7 +27,7 @@ from tests.guard.knowledge import (
 from tests.guard.observations import DOWN, OUTSIDE, UNLOCKED
 
 CLUSTER = DEPLOYING.facts.observation
-OLD_LOCK = "The lock has run for a while."
+OLD_LOCK = "The lock is due for renewal."
 
 
 @rows("kind, expires", {"lock": (StepKind.LOCK, math.inf), "release": (StepKind.RELEASE, 1005)})

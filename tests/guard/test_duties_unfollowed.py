@@ -53,7 +53,7 @@ def holding(record=HELD, text=ONE_NEW, **nodes):
 FAILING = holding(OVERDUE, n2=DOWN)
 EXPIRING = holding(n0={"locked_until": 2000})
 URGENT = changed(holding(), urgent_maintenance=RETIRES)
-RUN_OUT = "ECS does not renew the lock of n0, and will stop that voter in 0.3 hours"
+RUN_OUT = "ECS is not renewing the lock on n0 and will stop that voter in 0.3 hours"
 
 
 def test_only_a_hold_that_begins_to_fail_is_observed_again_after_a_pause():
@@ -76,7 +76,7 @@ def untouched():
 @rows(
     "known, event",
     {
-        "its version fails": (FAILING, Condemned("r-1", "a new voter does not answer")),
+        "its version fails": (FAILING, Condemned("r-1", "a new voter is not responding")),
         "its locks run out": (EXPIRING, Expiring("r-1", RUN_OUT)),
         "it can be withdrawn": (untouched(), Expiring("r-1", RUN_OUT)),
         "maintenance": (URGENT, Condemned("r-1", RETIRES, urgent=True, blameless=True)),
@@ -113,7 +113,7 @@ def test_a_mixed_hold_is_judged_although_each_service_runs_a_good_version():
     assert unfollowed.end_hold(changed(URGENT, observation=mixed)).change.why == RETIRES
 
 
-GOES_BACK = f"Deployment r-1 was held, and is rolled back now: {RETIRES}."
+GOES_BACK = f"Deployment r-1 was held, and is now rolling back because {RETIRES}."
 IS_HELD = f"Deployment r-1 is held: it is late. Next: {HELD.ways_out()}."
 
 
@@ -133,7 +133,7 @@ ENDING = changed(holding(), notes={"hold_ends_because": RETIRES}, applied=Applie
         "rolled back": (Applied(State(RUNNING), rolls_back=True), GOES_BACK),
         "withdrawn": (
             Applied(State(HELD), withdrawn=("s0", "s1")),
-            "is withdrawn from s0 and s1: AWS",
+            "was withdrawn from s0 and s1 because AWS",
         ),
         "held as bad": (ENDING.applied, IS_HELD),
     },
@@ -213,7 +213,10 @@ def test_a_deployment_that_has_just_ended_is_no_orphan(newest):
         "held": (Status.HELD, (IS_HELD,)),
         "rolled back": (
             Status.ROLLING_BACK,
-            ("Deployment r-1 is rolled back: its execution has ended before it.",),
+            (
+                "Deployment r-1 is rolling back because its Step Functions execution "
+                "ended unexpectedly.",
+            ),
         ),
         "succeeded": (Status.SUCCEEDED, ()),
     },
@@ -258,7 +261,7 @@ def after_record(targets, deployment):
 def test_a_follower_is_started(known):
     request = {"follow": True, "description": "started outside quorumshift"}
     start = StartExecution(
-        Machine.DEPLOY, known.last_deploy.name, "follow", request, why="ECS deploys s0."
+        Machine.DEPLOY, known.last_deploy.name, "follow", request, why="ECS is deploying s0."
     )
     assert unfollowed.start_following(known) == Plan(known, [start])
 

@@ -39,7 +39,7 @@ def sent(plan):
 
 def test_an_approval_is_stored_before_it_is_asked_for():
     known = polling(decision={"ask": TRAFFIC})
-    text = "It waits for your approval before the first node."
+    text = "Waiting for your approval before replacing the first node."
     question = HookResult("Pause before-traffic", True, text, {TRAFFIC.asks: ""})
     actions = [
         AddEvidence("r-1", question),
@@ -60,7 +60,7 @@ LACKING = polling(
 
 def test_a_freeze_is_reported_once():
     plan = warnings.warn_of_gate(FROZEN)
-    assert sent(plan) == "paused: It is Friday. It goes on afterwards."
+    assert sent(plan) == "paused: It is Friday. The deployment will continue when the freeze ends."
     assert plan.actions[0].headline.event == "delayed"
     assert not sent(warnings.warn_of_gate(plan.known))
 
@@ -75,7 +75,7 @@ def test_a_freeze_is_reported_once():
 )
 def test_a_missing_snapshot_is_reported(invocation):
     plan = warnings.warn_of_gate(changed(LACKING, invocation=invocation))
-    assert sent(plan).startswith("waits for a snapshot: Full. Next: mend")
+    assert sent(plan).startswith("waits for a snapshot: Full. Next: fix the snapshot error")
     assert plan.actions[0].headline.event == "waits"
     assert plan.known.poll.memory.notified == ("snapshot",)
 
@@ -126,7 +126,7 @@ def test_a_timeout_of_the_tool_is_announced_once_it_is_likely(seconds, memory, t
 
 def test_the_announcement_says_how_much_is_left_and_the_next_tool_follows():
     plan = warnings.warn_of_tool_timeout(BY_TOOL)
-    assert "Terraform may stop waiting in 5 minutes, and 2 nodes are left" in sent(plan)
+    assert "Terraform, it may time out in 5 minutes, and 2 nodes are still waiting" in sent(plan)
     assert plan.actions[0].headline.event == "delayed"
     assert plan.then is Then.SAME_DUTY
 
@@ -153,9 +153,13 @@ STARTING = observed(ALL_NEW, RUNNING, **NO_QUORUM | {"n1": DOWN | UNLOCKED, "n2"
 @rows(
     "changes, start, end",
     {
-        "static": ({}, "s1 and s2 do not report healthy.", "and asks."),
-        "the last nodes hang": ({"memory": {"left": 0}}, "s1 and s2", "and asks."),
-        "managed": ({"limits": {"managed": True}}, "No quorum answers.", "the data would be lost."),
+        "static": ({}, "s1 and s2 are unhealthy or unreachable.", "and asks for confirmation."),
+        "the last nodes hang": ({"memory": {"left": 0}}, "s1 and s2", "and asks for confirmation."),
+        "managed": (
+            {"limits": {"managed": True}},
+            "Too few voters are responding to form a quorum.",
+            "the data would be lost.",
+        ),
     },
 )
 def test_an_outage_is_reported_when_two_observations_show_it(changes, start, end):
@@ -196,13 +200,17 @@ NEEDED = {
 @rows(
     "changes, title, words",
     {
-        "no rule": ({}, "waits", "It is full. It has waited for 15 minutes."),
-        "a rule": ({"poll": {"rule": Rule.NO_ROOM}}, "waits", "under the rule no-room for"),
-        "a failed step": ({"pause": 1}, "waits", "Next: mend what it waits for."),
+        "no rule": ({}, "waits", "It is full. The deployment has been blocked for 15 minutes."),
+        "a rule": ({"poll": {"rule": Rule.NO_ROOM}}, "waits", "by the no-room rule for"),
+        "a failed step": (
+            {"pause": 1},
+            "waits",
+            "Next: fix the problem that is blocking the deployment.",
+        ),
         "with advice": (
             {"observation": LACKING.observation},
             "waits",
-            "Next: mend why the snapshot",
+            "Next: fix the snapshot error",
         ),
         "the server needs the node": (NEEDED, "can spare no node", "It is full."),
         "loading, but not awaited": (
@@ -222,7 +230,7 @@ def test_a_delay_is_reported_once_for_each_node(changes, title, words):
 
 def test_a_node_that_loads_for_long_is_reported():
     plan = warnings.warn_of_delay(changed(LATE, memory=LOADS))
-    assert "n2 is still loading after 15 minutes" in sent(plan)
+    assert "n2 is still loading its data after 15 minutes" in sent(plan)
     assert plan.known.poll.memory.notified == ("loading",)
 
 

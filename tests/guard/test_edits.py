@@ -67,7 +67,7 @@ def test_a_setting_is_added_changed_and_removed_on_every_node(place):
 @pytest.mark.parametrize("place", EDITS)
 def test_an_edit_of_the_first_node_alone_names_the_nodes_that_lack_it(place):
     (warning,) = others(EDITS[place], {}, EDITS[place]).warnings(every_node=False)
-    assert "and not node-3: " in warning
+    assert "not to node-3: " in warning
     assert place in warning
 
 

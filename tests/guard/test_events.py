@@ -170,12 +170,18 @@ def test_another_deployment_supersedes_it(last, text, by):
     ("last", "event", "text", "keys", "why"),
     [
         (record(), OBSERVED, "good0", {"now": 1059.0}, ""),
-        (record(), OBSERVED, "good0", {"now": 1060.0}, "by ECS or its owner"),
+        (record(), OBSERVED, "good0", {"now": 1060.0}, "requested by ECS or a user"),
         (record(began=0.0), OBSERVED, "good0", {"now": 159.0}, ""),
-        (record(), Observed("r-1", each(target, "new1")), "good0", {}, "by ECS or its owner"),
-        (record("fix2"), OBSERVED, "new1 fix2 > new1", {}, "by ECS or its owner"),
-        (record(), OBSERVED, "good0 > good2", {}, "by ECS or its owner"),
-        (record("moved1", tried="moved1"), OBSERVED, "good2", {}, "by ECS or its owner"),
+        (
+            record(),
+            Observed("r-1", each(target, "new1")),
+            "good0",
+            {},
+            "requested by ECS or a user",
+        ),
+        (record("fix2"), OBSERVED, "new1 fix2 > new1", {}, "requested by ECS or a user"),
+        (record(), OBSERVED, "good0 > good2", {}, "requested by ECS or a user"),
+        (record("moved1", tried="moved1"), OBSERVED, "good2", {}, "requested by ECS or a user"),
         (
             record("copy1", tried="copy1"),
             OBSERVED,
@@ -187,7 +193,7 @@ def test_another_deployment_supersedes_it(last, text, by):
 )
 def test_it_notices_that_ecs_or_the_owner_has_rolled_back(last, event, text, keys, why):
     found = after(last, event, text, **keys)
-    expected = (ROLLING_BACK, EndedBy.ENGINE, f"the service s0 was rolled back: {why}")
+    expected = (ROLLING_BACK, EndedBy.ENGINE, f"service s0 was rolled back: {why}")
     running = (RUNNING, EndedBy.NOTHING, "")
     assert (found.status, found.ended_by, found.message) == (expected if why else running)
 
@@ -271,7 +277,10 @@ def test_the_record_says_who_has_ended_it_and_why():
         return found.ended_by, found.message
 
     assert cause(after(record(), CRASHED, MIXED)) == (EndedBy.CHECK, "it crashed.")
-    assert cause(after(record(), Stopped("r-1"), MIXED)) == (EndedBy.REQUEST, "it was stopped")
+    assert cause(after(record(), Stopped("r-1"), MIXED)) == (
+        EndedBy.REQUEST,
+        "a stop was requested",
+    )
     assert after(turned(ended_by=EndedBy.REQUEST), CRASHED, MIXED).ended_by is EndedBy.REQUEST
 
 
@@ -315,7 +324,9 @@ def test_a_node_that_is_about_to_convert_its_volume_does_not_go_back(text, conve
 
 def test_a_hold_says_why_there_is_no_way_back():
     found = after(record(), CRASHED, MIXED, image_gone="the image is gone")
-    assert found.message == "it crashed. It is not rolled back, because the image is gone"
+    assert (
+        found.message == "it crashed. The deployment was not rolled back because the image is gone"
+    )
     assert found.image_gone
     assert "the last old node has left" in after(record(final=True), CRASHED, "new1").message
 
@@ -450,7 +461,9 @@ def test_while_nodes_are_unlocked_only_the_operator_rolls_back():
 
     held = sent(record(), URGENT).state.record
     assert held.status is HELD
-    assert held.message.startswith("it crashed. It is not rolled back, because kim has unlocked s0")
+    assert held.message.startswith(
+        "it crashed. The deployment was not rolled back because kim unlocked s0"
+    )
     assert not sent(turned(), Straggling("r-1")).rolls_back
     assert sent(record(), Stopped("r-1")).rolls_back
 
@@ -538,4 +551,4 @@ def test_at_rest_a_held_version_that_runs_steadily_everywhere_becomes_good(
 def test_at_rest_the_watch_goes_on():
     known = state(watch=Watch("r-1", 2000.0, voters=("s0/good0/1",)))
     found = advance(known, AtRest(facts()), situation("good0 good0:failed"))
-    assert found.state.watch.failure == "a task of s0 stopped: it exited"
+    assert found.state.watch.failure == "a task in s0 stopped: it exited"

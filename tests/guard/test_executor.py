@@ -98,6 +98,6 @@ def test_a_bootstrap_is_logged_when_it_changes_its_record(caplog):
         for action in (Bootstrap(), Bootstrap(), ForgetBootstrap(), ForgetBootstrap()):
             executor.execute(action)
     assert [(line["action"], line["why"]) for line in map(json.loads, caplog.messages)] == [
-        ("bootstrap", "Its state is now: running."),
-        ("bootstrap", "Its state is now: waiting."),
+        ("bootstrap", "The bootstrap state changed to running."),
+        ("bootstrap", "The bootstrap state changed to waiting."),
     ]

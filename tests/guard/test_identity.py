@@ -50,11 +50,11 @@ STRANGERS = replace(KNOWN, members=("id-x",))
     ("known", "keys", "why"),
     [
         (KNOWN, {"n0": says(cluster="c-1")}, ""),
-        (KNOWN, {"n0": says(cluster="c-2")}, "its id is c-2, not c-1"),
+        (KNOWN, {"n0": says(cluster="c-2")}, "the cluster ID is c-2 instead of c-1"),
         (KNOWN, {}, ""),
         (replace(KNOWN, cluster=""), {"n0": says(cluster="c-2")}, ""),
         (STRANGERS, {"n0": says(cluster="c-1")}, ""),
-        (STRANGERS, {}, "it has none of its members"),
+        (STRANGERS, {}, "the two have no members in common"),
         (STRANGERS, {**DECLARED, "term": 0}, ""),
         (STRANGERS, {"n0": DOWN}, ""),
         (KNOWN, {"n0": says(last_index=1)}, "its log is shorter"),
@@ -66,20 +66,21 @@ STRANGERS = replace(KNOWN, members=("id-x",))
 )
 def test_another_cluster_is_unsupported(known, keys, why):
     found = why_not(known, **keys)
-    assert found.startswith(f"The cluster that n0 leads is not the guarded one: {why}") == bool(why)
+    start = "The cluster led by n0 is not the one that the guard was protecting"
+    assert found.startswith(f"{start}: {why}") == bool(why)
     assert bool(found) == bool(why)
 
 
 def test_so_are_static_twins_and_that_is_said_first():
     odd = {"cluster": {"unsupported": ("It is odd.",)}}
     found = why_not(STRANGERS, "good0 new1 > new1 | good0", static=True, desired=1, **odd)
-    assert found.startswith("ECS has started a twin beside the task of s0")
-    assert found.endswith("keeps them. It is odd.")
+    assert found.startswith("ECS started a second task with the same member ID in s0")
+    assert found.endswith("maximumPercent 100. It is odd.")
 
 
 def test_and_a_static_member_that_never_votes():
     observer = {**LEARNS, **says(learns=True)}
-    assert "Leave its service s2 out" in why_not(static=True, n2=observer)
+    assert "Remove service s2 from cluster.services" in why_not(static=True, n2=observer)
     for other in (LEARNS, LEARNS | DOWN, says(learns=True)):
         assert why_not(static=True, n2=other) == ""
     assert why_not(n2=observer) == ""

@@ -163,5 +163,5 @@ def test_a_wait_has_ecss_newest_event_if_that_explains_it(text, surges, events, 
     service = replace(service, described={**service.described, "events": listed})
     seen = replace(seen, services=(service,), tasks=(replace(tasks, surges=surges),))
     found = told(OLD, seen, waits_for="It waits.")
-    assert found.waits_for == "It waits." + (f" ECS says: {events[0]}" if says else "")
+    assert found.waits_for == "It waits." + (f" ECS event: {events[0]}" if says else "")
     assert in_names(found, seen) == found

@@ -163,7 +163,10 @@ def test_during_an_unlock_a_rollback_that_has_begun_is_left_alone():
 def test_an_outdated_snapshot_is_lacking_until_the_next_try(error):
     shown = situation(SHOWN["begun"])
     state = advance(State.of(record()), SnapshotOutdated("r-1"), shown).state
-    assert state.record.lacks_snapshot == "the last one is from before the wait"
+    assert (
+        state.record.lacks_snapshot
+        == "the previous snapshot became outdated while the deployment was waiting"
+    )
     assert state.record.snapshot_is_old
     after = advance(state, SnapshotTried("r-1", error), shown).state.record
     assert (after.lacks_snapshot, after.snapshot_is_old) == (error, False)

@@ -87,12 +87,18 @@ def health(text, **keys):
 
 
 def test_the_health_in_words():
-    assert health(STEADY) == "3 of 3 voters are healthy: tolerance is 1."
-    assert health(STEADY, desired=5) == "3 of 5 voters are healthy: tolerance is 1."
-    assert health(STEADY, n1=LAGS, n2=LAGS).startswith("1 of 3 voters are healthy: tolerance is 0.")
-    assert health(STEADY, n2=DOWN).endswith("tolerance is 0. n2 does not answer.")
-    assert health(EACH, n2=DOWN).endswith("tolerance is 0. s2 (n2) is unreachable.")
-    assert health("good0 good0 good0 | good0:failed").endswith("tolerance is 1. s1 is down.")
+    assert health(STEADY) == "3 of 3 voters healthy (2 required)."
+    assert health(STEADY, desired=5) == "3 of 5 voters healthy (2 required)."
+    assert health(STEADY, n1=LAGS, n2=LAGS).startswith("1 of 3 voters healthy (2 required).")
+    assert health(STEADY, n2=DOWN).endswith(
+        "2 of 3 voters healthy (2 required). n2 did not respond."
+    )
+    assert health(EACH, n2=DOWN).endswith(
+        "2 of 3 voters healthy (2 required). s2 (n2) is unreachable."
+    )
+    assert health("good0 good0 good0 | good0:failed").endswith(
+        "voters healthy (2 required). s1 is down."
+    )
     assert health("good0 good0 good0 | good0 good0", n3=DOWN, n4=DOWN).endswith(
         "s1 (n3) is unreachable."
     )
@@ -105,7 +111,7 @@ def test_those_that_are_down_are_named_in_order():
     seen = observation(f"{STEADY} {STEADY}", n4=DOWN, n5=DOWN)
     turned = dict(reversed(seen.facts.health.complaints.items()))
     facts = replace(seen.facts, health=replace(seen.facts.health, complaints=turned))
-    assert health_text(facts, seen.tasks).endswith("n4 does not answer and n5 does not answer.")
+    assert health_text(facts, seen.tasks).endswith("n4 did not respond and n5 did not respond.")
     assert next_move(facts, seen.tasks, None, managed=False).reason.startswith("n4 ")
 
 
@@ -273,7 +279,7 @@ def test_a_declared_node_goes_only_while_the_others_are_ready(keys, holds):
     [
         (STEADY, {"n1": UNLOCKED}, "lock n1"),
         (STEADY, {"n1": UNLOCKED, **ODD}, "lock n1"),
-        (STEADY, {"n1": UNLOCKED | DOWN}, "n1 does not answer."),
+        (STEADY, {"n1": UNLOCKED | DOWN}, "n1 did not respond."),
         (EACH_STEADY, {"n2": UNLOCKED}, "lock n2"),
         (SWAP, {"n1": UNLOCKED | LAGS, "n3": UNLOCKED}, "lock n3"),
         ("new1 good0 good0 good0 > new1", {"n0": UNLOCKED, "n3": UNLOCKED}, "lock n3"),
@@ -281,9 +287,9 @@ def test_a_declared_node_goes_only_while_the_others_are_ready(keys, holds):
         (
             EACH_STEADY,
             {"n2": OUTSIDE | {"locked_until": LATER}, **STATIC},
-            "2 of 3 voters are there.",
+            "Only 2 of 3 voters are available.",
         ),
-        (EACH, {"n1": UNLOCKED, **STATIC}, "ECS has not stopped n1 yet."),
+        (EACH, {"n1": UNLOCKED, **STATIC}, "Waiting for ECS to stop n1."),
     ],
 )
 def test_every_voter_that_answers_is_locked_as_far_as_ecs_has_slots(text, keys, next_step):
@@ -305,9 +311,9 @@ def test_no_more_than_that():
         ("good0 > new1 | good0 > new1 | new1", {"service": {"unproven": "n0"}}, "transfer n2"),
         ("good0 > new1 | new1 | new1", {"can": NO_TRANSFER}, "release n0"),
         (OLD, {"service": {"surges": False}}, "release n1"),
-        (OLD, {}, "s0 has no new task that is ready."),
-        (OLD, {"n1": DOWN}, "s0 has no new task that is ready."),
-        (OLD, {"n1": {"ready": False}}, "s0 has no new task that is ready."),
+        (OLD, {}, "Waiting for a new task in s0 to become ready."),
+        (OLD, {"n1": DOWN}, "Waiting for a new task in s0 to become ready."),
+        (OLD, {"n1": {"ready": False}}, "Waiting for a new task in s0 to become ready."),
         (OLD, {"n1": DOWN | {"ready": False}}, "release n1"),
         ("good0 good0 new1 > new1", {"n1": DOWN | {"ready": False}}, "release n1"),
         (
@@ -318,7 +324,7 @@ def test_no_more_than_that():
         (
             SWAP,
             {"n1": DOWN | {"ready": False}, "n3": STARTING},
-            "s0 has no new task that is ready.",
+            "Waiting for a new task in s0 to become ready.",
         ),
         (SWAP, {"n3": OUTSIDE, "service": {"surges": False}}, "admit n3"),
         (SWAP, {"service": {"surges": False}, "n3": UNLOCKED}, "remove n1"),
@@ -331,7 +337,7 @@ def test_no_more_than_that():
         (
             STEADY,
             {"can": NO_TRANSFER, "n0": {"leaving": True}, "service": {"surges": False}},
-            "s0 has no new task that is ready.",
+            "Waiting for a new task in s0 to become ready.",
         ),
     ],
 )
@@ -340,11 +346,14 @@ def test_a_node_stops_as_a_voter_only_if_no_successor_can_run_beside_it(text, ke
 
 
 def test_a_step_says_why():
-    assert moved(EACH).reason == "The cluster can spare it."
-    assert moved(EACH, n1=DOWN).reason == "It is not healthy."
-    assert moved(EACH, n1=says(sole_copies=tuple("abcdef"))).reason == "Only it has a, b, c, d, e."
-    assert moved(SWAP, can=AUTOMATIC).reason == "The cluster can spare it."
-    assert moved(SWAP, can=AUTOMATIC, n1=DOWN).reason == "It is not healthy."
+    assert moved(EACH).reason == "The node can be replaced safely."
+    assert moved(EACH, n1=DOWN).reason == "The node is unhealthy."
+    assert (
+        moved(EACH, n1=says(sole_copies=tuple("abcdef"))).reason
+        == "This node has the only copy of a, b, c, d, e."
+    )
+    assert moved(SWAP, can=AUTOMATIC).reason == "The node can be replaced safely."
+    assert moved(SWAP, can=AUTOMATIC, n1=DOWN).reason == "The node is unhealthy."
 
 
 def test_the_node_that_bakes_gets_the_leadership_while_all_are_healthy():
@@ -430,12 +439,12 @@ def test_its_dead_member_is_removed_by_whoever_sees_it_unless_it_leads_or_is_sta
     ("text", "gate", "keys", "next_step"),
     [
         (SWAP, None, {"n3": OUTSIDE}, "admit n3"),
-        (SWAP, None, {"n3": STARTING}, "s0 has no new task that is ready."),
+        (SWAP, None, {"n3": STARTING}, "Waiting for a new task in s0 to become ready."),
         (
             SWAP,
             None,
             {"n3": OUTSIDE | {"other_cluster": "is elsewhere"}},
-            "s0 has no new task that is ready.",
+            "Waiting for a new task in s0 to become ready.",
         ),
         (SWAP, None, {"n3": LEARNS}, "promote n3"),
         (SWAP, None, {"n3": UNLOCKED}, "remove n1"),
@@ -624,20 +633,36 @@ def test_whether_it_is_at_rest_and_whether_a_step_may_follow(text, gate, keys, e
     [
         (STEADY, {}, ""),
         (STEADY, ODD, "It is odd."),
-        (STEADY, {"n0": DOWN, "n1": DOWN, "n2": DOWN}, "No member answers."),
-        ("new1 good0 new1 > new1", {"n0": says(no_room="is full")}, "n0 is full, so n1 stays."),
-        ("new1 good0 new1 > new1", {"n0": says(damaged=("id-n2",))}, "The server's alarm calls"),
+        (STEADY, {"n0": DOWN, "n1": DOWN, "n2": DOWN}, "No member responded."),
+        (
+            "new1 good0 new1 > new1",
+            {"n0": says(no_room="is full")},
+            "n0 is full, so n1 cannot be replaced yet.",
+        ),
+        (
+            "new1 good0 new1 > new1",
+            {"n0": says(damaged=("id-n2",))},
+            "A server alarm reports corrupt data",
+        ),
         (
             STEADY,
             {"cluster": {"incomplete": ("A stream lacks a replica.",)}},
             "A stream lacks a replica.",
         ),
         (EACH, {"n0": says(needed="has the only copy"), **DECLARED}, "n0 has the only copy."),
-        (STEADY, {"n2": UNLOCKED, "desired": 2}, "ECS has no slot to protect n2."),
-        (STEADY, {"desired": 2}, "The desired count is 2, and 3 tasks must vote."),
-        ("new1 good0 new1 > new1", {"n1": PINNED}, "Somebody else protects n1."),
-        ("new1 new1 new1 good0 > new1", {"n3": OUTSIDE}, "Outdated tasks still run: n3."),
-        (OLD, {"service": {"may_retire": False}}, "Outdated tasks still run: n0, n1, n2."),
+        (
+            STEADY,
+            {"n2": UNLOCKED, "desired": 2},
+            "Cannot lock n2: ECS protects at most desiredCount tasks.",
+        ),
+        (STEADY, {"desired": 2}, "The desired count is 2, but the cluster needs 3 voters."),
+        (
+            "new1 good0 new1 > new1",
+            {"n1": PINNED},
+            "Another user or tool has enabled scale-in protection on n1.",
+        ),
+        ("new1 new1 new1 good0 > new1", {"n3": OUTSIDE}, "Old tasks are still running: n3."),
+        (OLD, {"service": {"may_retire": False}}, "Old tasks are still running: n0, n1, n2."),
     ],
 )
 def test_it_says_what_it_waits_for(text, keys, awaited):
@@ -647,7 +672,7 @@ def test_it_says_what_it_waits_for(text, keys, awaited):
 
 
 def test_it_is_only_the_first_node_that_it_speaks_of():
-    assert step(OLD, HELD, n0=says(damaged=("id-n1",))).startswith("Outdated tasks")
+    assert step(OLD, HELD, n0=says(damaged=("id-n1",))).startswith("Old tasks")
 
 
 def test_all_services_may_be_gone():

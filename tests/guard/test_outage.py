@@ -86,11 +86,11 @@ def test_it_says_what_is_down_with_ecss_own_reason():
     listed = [replace(one, described={**one.described, "events": events}) for one in plain]
     down = Outage(("s2",), ("s0", "s1"), (), leaderless=True)
     assert down.text(listed) == (
-        "s2 does not report healthy, and ECS runs no task of s0 and s1. ECS says: (service s1) was "
-        "unable to place a task."
+        "s2 is unhealthy or unreachable, and ECS has no running task for s0 and s1. "
+        "ECS event: (service s1) was unable to place a task."
     )
-    assert "says" not in down.text(plain)
-    assert found(**TWO).text() == "s1 and s2 do not report healthy."
+    assert "ECS event" not in down.text(plain)
+    assert found(**TWO).text() == "s1 and s2 are unhealthy or unreachable."
 
 
 def released(text=BEGUN, known=None, *, memory=LASTS, **keys):
@@ -311,10 +311,10 @@ def test_a_rollback_rescues_no_managed_member_and_none_once_it_has_failed():
 @pytest.mark.parametrize(
     ("text", "limits", "keys", "lost"),
     [
-        (BEGUN, STATIC, SAID, "s1 and s2 do not report healthy."),
+        (BEGUN, STATIC, SAID, "s1 and s2 are unhealthy or unreachable."),
         (BEGUN, STATIC, TWO, ""),
         (BEGUN, STATIC, {**SAID, "n0": ALONE | UNLOCKED}, ""),
-        (SWAP, MANAGED, {**SAID, "n2": DEAD, "n3": OUTSIDE}, "n1 and n2 do not answer."),
+        (SWAP, MANAGED, {**SAID, "n2": DEAD, "n3": OUTSIDE}, "n1 and n2 did not respond."),
         (SWAP, MANAGED, {**TWO, "n3": OUTSIDE}, ""),
         (SWAP, MANAGED, {**STALLED, "n3": OUTSIDE}, ""),
         (SWAP, MANAGED, {**SAID, "n3": OUTSIDE, "cluster": LOCAL | {"unsupported": ("Odd.",)}}, ""),
@@ -322,7 +322,7 @@ def test_a_rollback_rescues_no_managed_member_and_none_once_it_has_failed():
 )
 def test_a_wait_for_the_quorum_names_the_nodes_that_cost_it(text, limits, keys, lost):
     waits_for = decided(text, None, limits, **{"cluster": LOCAL} | keys).poll.waits_for
-    assert waits_for.partition("The quorum is lost: ")[2] == lost
+    assert waits_for.partition("Quorum lost: ")[2] == lost
 
 
 def test_a_poll_has_the_advice_for_now_and_for_a_hold():

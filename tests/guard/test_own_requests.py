@@ -122,7 +122,7 @@ def test_the_first_event_has_all_that_the_execution_has_found():
     {
         "saved": ({"saved": {"location": "s3://a"}}, ""),
         "failed": ({"saved": {"error": "full"}}, "full"),
-        "not tried": ({}, "none was saved"),
+        "not tried": ({}, "no snapshot was saved"),
     },
 )
 def test_the_first_event_says_why_a_snapshot_is_lacking(keys, why):

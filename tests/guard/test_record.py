@@ -50,10 +50,10 @@ def test_two_versions_run_although_ecs_calls_each_service_finished():
 
 
 def test_the_ways_out_fit_the_hold():
-    assert "run `quorumshift stop` to roll it back" in record().ways_out()
-    assert record(converted="s0").ways_out().startswith("go forward")
-    assert "push that image again" in record(image_gone=True).ways_out()
-    assert "0/100 percent" in record().ways_out(twins=True)
+    assert "run `quorumshift stop` to roll back" in record().ways_out()
+    assert record(converted="s0").ways_out().startswith("this upgrade cannot be rolled back")
+    assert "push the previous image again" in record(image_gone=True).ways_out()
+    assert "minimumHealthyPercent to 0 and maximumPercent to 100" in record().ways_out(twins=True)
 
 
 @pytest.mark.parametrize(

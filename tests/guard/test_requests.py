@@ -89,16 +89,21 @@ def test_only_a_deployment_of_our_own_forgets_the_pins():
 @pytest.mark.parametrize(
     ("known", "event", "text", "why"),
     [
-        (state(record=record()), followed(), MIXED, "deployment r-1 is under way"),
+        (state(record=record()), followed(), MIXED, "deployment r-1 is in progress"),
         (state(), requested(), "good0 | good0 > new1 | good0 > new1", "deploying s1 and s2"),
         (state(), requested(when_busy="replace"), MIXED, ""),
         (held(), requested(), MIXED, ""),
-        (held(), requested(restart="s0"), MIXED, "ECS is deploying s0"),
-        (held(), requested(), "good0 new1 > fix2", "ECS is deploying s0"),
+        (held(), requested(restart="s0"), MIXED, "ECS is already deploying s0"),
+        (held(), requested(), "good0 new1 > fix2", "ECS is already deploying s0"),
         (held(), requested(as_served=True), MIXED, ""),
         (held(converted="s0"), requested(), MIXED, ""),
-        (held(converted="s0"), requested(as_served=True), MIXED, "Next: go forward"),
-        (held(converted="s0"), requested(task_definition="previous"), MIXED, "volume of s0"),
+        (
+            held(converted="s0"),
+            requested(as_served=True),
+            MIXED,
+            "Next: this upgrade cannot be rolled back",
+        ),
+        (held(converted="s0"), requested(task_definition="previous"), MIXED, "volume used by s0"),
         (held(converted="s0"), requested(as_served=True), "fix2", ""),
     ],
 )

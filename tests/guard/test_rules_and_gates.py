@@ -103,15 +103,15 @@ def troubled(left=2, status=Status.RUNNING, **poll):
 def test_the_gates_of_a_deployment_say_why_they_hold_and_the_snapshot_comes_last():
     assert list(closed(troubled()).items()) == [
         (Rule.BAD_VERSION, "it crashed"),
-        (Rule.UNLOCKED, f"{UNLOCK.text} `quorumshift resume` ends that."),
-        (Rule.NOT_FOLLOWED, "ECS does not show the deployment yet."),
-        (Rule.STABILISING, "The cluster must stay healthy for a moment."),
-        (Rule.CHECKS, "n2 is being checked."),
+        (Rule.UNLOCKED, f"{UNLOCK.text} Run `quorumshift resume` to restore the locks."),
+        (Rule.NOT_FOLLOWED, "The deployment is not visible in ECS yet."),
+        (Rule.STABILISING, "Waiting for the cluster to stabilize."),
+        (Rule.CHECKS, "Running checks on n2."),
         (Rule.BAKING, "n2 bakes."),
-        (Rule.PAUSED, "Kim has paused it. `quorumshift resume` goes on."),
-        (Rule.APPROVAL, "It waits for `quorumshift approve` before the first node."),
+        (Rule.PAUSED, "Paused by Kim. Run `quorumshift resume` to continue."),
+        (Rule.APPROVAL, "Waiting for `quorumshift approve` before replacing the first node."),
         (Rule.FREEZE, "It is Friday"),
-        (Rule.SNAPSHOT, "It waits for a snapshot: it is full."),
+        (Rule.SNAPSHOT, "Waiting for a snapshot: it is full."),
     ]
 
 
@@ -166,8 +166,8 @@ ASKING = observed(BEGUN, replace(RUNNING, mark=ASKS))
     "approved, checked, missing",
     {
         "approved": (True, (), []),
-        "rejected": (False, (), ["before the first node"]),
-        "a node is done": (True, ("a",), ["after the first node"]),
+        "rejected": (False, (), ["before replacing the first node"]),
+        "a node is done": (True, ("a",), ["after replacing the first node"]),
     },
 )
 def test_each_approval_is_due_at_its_place(approved, checked, missing):

@@ -207,7 +207,7 @@ def test_the_nodes_own_health_counts_if_it_is_known():
     assert running_text(found, healthy) == (
         "Now running: app:1 at sha256:good (2 tasks) and app:5 (1 task)"
     )
-    assert running_text(found, set()) == "No healthy task runs"
+    assert running_text(found, set()) == "No healthy tasks are running"
 
 
 def test_a_digest_is_shortened_as_docker_does():
@@ -225,6 +225,6 @@ def test_a_digest_is_shortened_as_docker_does():
 def test_twins_are_a_new_task_beside_an_old_one(tasks, outdated, desired, twins):
     found = ServiceTasks("zk-1", desired, frozenset(tasks), frozenset(outdated), surges=True)
     other = ServiceTasks("zk-2", 1, frozenset("c"), frozenset(), surges=True)
-    assert ("a twin beside the task of zk-1" in why_twins([found, other])) is twins
+    assert ("a second task with the same member ID in zk-1" in why_twins([found, other])) is twins
     assert bool(why_twins([found, other])) is twins
     assert why_twins([found]) == ""

@@ -21,9 +21,9 @@ def test_the_tags_say_all_of_it():
     assert BOTH.tags("s0") == {TAG: "until:4600 tasks:all", WHO_TAG: "kim@host: it hangs."}
     assert (TAG, WHO_TAG) == ("quorumshift:unlocked", "quorumshift:unlocked-by")
     assert current(None, tagged(BOTH.tags("s0"), BOTH.tags("s1")), 900.0) == BOTH
-    said = "kim@host has unlocked s0, ab12cd34 and ef until 1970-01-01 01:16 UTC: it hangs."
+    said = "kim@host unlocked s0, ab12cd34 and ef until 1970-01-01 01:16 UTC: it hangs."
     assert BOTH.text == said
-    assert Unlock(0, 0, {"s0": ()}).text == "Somebody has unlocked s0 until 1970-01-01 00:00 UTC."
+    assert Unlock(0, 0, {"s0": ()}).text == "Someone unlocked s0 until 1970-01-01 00:00 UTC."
 
 
 def test_a_reason_that_ecs_would_refuse_stays_whole_in_the_table():

@@ -271,7 +271,7 @@ def test_an_unsupported_cluster_without_twins_says_why():
 
 def test_data_are_lost_with_the_task_that_had_the_only_copy():
     last, text = poll({"sole_copies": {"id-n1": ("orders",)}}), "good0 good0:failed new1 > new1"
-    lost = "DataLost: the task of n1 stopped with the only copy of orders"
+    lost = "DataLost: n1 stopped while holding the only copy of orders"
     assert fault(last, text, n1=DEAD) == lost
     assert fault(last, text, limits=STATIC, n1=DEAD) == fault(poll(), text, n1=DEAD) == ""
     assert fault(last, text, n1={"task": None}) == fault(last, n1=DOWN) == ""
@@ -279,7 +279,7 @@ def test_data_are_lost_with_the_task_that_had_the_only_copy():
 
 def test_ecs_may_give_it_up():
     found = fault(text=f"good0 | {MIXED}", known=record("- new1"), given_up=["new1"])
-    assert found == "RolloutFailed: ECS gave up the deployment of s1: it broke"
+    assert found == "RolloutFailed: ECS marked the deployment of s1 as failed: it broke"
 
 
 CRASHED = "good0 good0 new1:failed > new1"
@@ -292,14 +292,12 @@ def crashed(voted, code=1, task=NEW):
 
 
 def test_a_new_task_that_stops_after_its_vote_has_crashed():
-    said = (
-        "VoterCrashed: a new task of s0 stopped after it had got its vote: it exited, exit code 1"
-    )
+    said = "VoterCrashed: a new task in s0 stopped after it became a voter: it exited, exit code 1"
     assert fault(crashed([NEW]), CRASHED) == fault(crashed([]), CRASHED, n2=DEAD) == said
     assert fault(crashed([]), CRASHED) == fault(crashed([]), MIXED) == ""
     declared = {"cluster": {"membership": Membership.DECLARED}}
     found = fault(crashed(["forgotten"], None, "forgotten"), **declared)
-    assert found == "VoterCrashed: a new task stopped after it was ready: it exited"
+    assert found == "VoterCrashed: a new task stopped after it became ready: it exited"
 
 
 def test_the_way_back_is_not_judged_unless_it_has_left_the_good_version():
@@ -313,26 +311,28 @@ def test_a_new_voter_may_be_unhealthy_for_a_minute():
     def hanging(seconds, **keys):
         return fault(poll({"troubles": {NEW: Trouble(seconds)}}), n2=DOWN, **keys)
 
-    said = "VoterUnhealthy: the new voter n2 was unhealthy for 60 s: it does not"
-    assert (hanging(59.0), hanging(60.0)) == ("", f"{said} answer")
-    assert hanging(60.0, n1=DOWN) == f"{said} follow a leader"
+    said = "VoterUnhealthy: the new voter n2 was unhealthy for 60 s because it"
+    assert (hanging(59.0), hanging(60.0)) == ("", f"{said} did not respond")
+    assert hanging(60.0, n1=DOWN) == f"{said} is not following a leader"
 
 
 def test_its_bake_may_begin_again_once():
     found = [fault(poll({"bake": Bake(NEW, 1.0, setbacks=n)})) for n in (1, 2)]
-    said = "was unhealthy, or lost the leadership, twice during its bake"
+    said = "became unhealthy or lost leadership twice during the bake"
     assert found == ["", f"VoterUnhealthy: the new voter n2 {said}"]
     gone = fault(poll({"bake": Bake("ended", 1.0, setbacks=2)}))
     assert gone == f"VoterUnhealthy: the first new voter {said}"
 
 
 def test_a_new_alarm_of_the_cluster_and_three_elections_endanger_it():
-    said = "ClusterInDanger: the cluster raised an alarm once the new version had joined: CORRUPT"
+    said = "ClusterInDanger: the cluster raised an alarm after the new version joined: CORRUPT"
     assert fault(n0=FULL) == said
     for earlier in (None, ("CORRUPT", "NOSPACE")):
         assert fault(poll({"earlier_alarms": earlier}), n0=FULL) == ""
     assert fault(poll({"elections": (950.0, 990.0)})) == ""
-    said = "ClusterInDanger: the new version has joined, and there were 3 elections in 100 s"
+    said = (
+        "ClusterInDanger: after the new version joined, the cluster had 3 leader elections in 100 s"
+    )
     assert fault(poll({"elections": (900.0, 950.0, 990.0)})) == said
 
 
@@ -373,7 +373,7 @@ def test_the_locks_of_outdated_tasks_must_not_run_out():
         return fault(poll({"short_since": 1000.0 - seconds}), **keys)
 
     said = (
-        "LocksRunOut: ECS does not renew the lock of n0, n1, and will stop that voter in 1.5 hours"
+        "LocksRunOut: ECS is not renewing the lock on n0, n1 and will stop that voter in 1.5 hours"
     )
     assert after(180, n0=short_lock(179.9), n1=short_lock(90)) == said
     assert after(180, n0=short_lock(9.001)).endswith("0.2 hours")
@@ -396,15 +396,15 @@ def test_they_are_named_in_order():
     seen = observation(MIXED, n0=short_lock(1), n1=short_lock(1))
     turned = replace(seen.facts.observation, nodes=seen.facts.observation.nodes[::-1])
     seen = replace(seen, facts=replace(seen.facts, observation=turned))
-    assert "of n0, n1," in verdict.why_locks_run_out(seen)
+    assert "on n0, n1 and" in verdict.why_locks_run_out(seen)
 
 
 def test_a_node_has_node_minutes():
     late = poll({"progress_at": 100.0, "awaited_since": 100.0}, waits_for="n2 does not answer.")
-    said = "NodeNotReplaced: no node was replaced for 15 minutes: n2 does not answer"
+    said = "NodeNotReplaced: node replacement timed out after 15 minutes: n2 does not answer"
     assert (fault(late, at=999.0), fault(late)) == ("", said)
     automatic = {"can": replace(ETCD, automatic_promotion=True)}
-    assert fault(late, **NOBODY, **automatic).startswith("DeploymentHeld: no node answers")
+    assert fault(late, **NOBODY, **automatic).startswith("DeploymentHeld: no node is responding")
     assert fault(late, **NOBODY) == fault(late, n2=DOWN, **automatic) == said
     assert fault(late, limits=STATIC, **NOBODY, **automatic) == said
 
@@ -418,7 +418,7 @@ def test_a_node_has_node_minutes():
     ],
 )
 def test_each_bake_adds_to_the_deadline(memory, seconds):
-    said = "DeadlinePassed: the deployment was still running after 60 minutes: "
+    said = "DeadlinePassed: the deployment timed out after 60 minutes: "
     assert [fault(poll(memory, waited=n)) for n in (seconds - 1, seconds)] == ["", said]
 
 

@@ -40,7 +40,7 @@ def test_the_voters_are_in_order_so_that_nothing_is_stored_anew():
 
 
 def test_a_voter_that_stops_has_failed_unless_somebody_wanted_that():
-    assert after(WATCH, "new1 new1 new1:failed").failure == "a task of s0 stopped: it exited"
+    assert after(WATCH, "new1 new1 new1:failed").failure == "a task in s0 stopped: it exited"
     assert after(WATCH, "new1 new1 new1:stopping") == WATCH
 
 
@@ -53,7 +53,7 @@ def test_a_voter_that_hangs_must_show_in_two_observations_that_are_apart():
     once = after(WATCH, n2=DOWN)
     assert once == replace(WATCH, unwell=TASKS[2:], unwell_at=1000.0)
     assert after(once, at=1019.0, n2=DOWN) == once
-    assert after(once, at=1020.0, n2=DOWN).failure == "n2 does not answer"
+    assert after(once, at=1020.0, n2=DOWN).failure == "n2 did not respond"
     assert after(once, at=1020.0, n1=DOWN) == replace(WATCH, unwell=TASKS[1:2], unwell_at=1020.0)
     assert after(replace(once, unwell_at=900.0)) == replace(WATCH, unwell_at=900.0)
     assert WATCH.unwell_at == 0
@@ -62,7 +62,7 @@ def test_a_voter_that_hangs_must_show_in_two_observations_that_are_apart():
 def test_without_a_leader_one_that_does_not_answer_is_named_first():
     once, leaderless = replace(WATCH, unwell=TASKS), says(leader=None)
     found = after(once, n0=leaderless, n1=DOWN, n2=DOWN)
-    assert found.failure == "n1 does not follow a leader"
+    assert found.failure == "n1 is not following a leader"
 
 
 def test_if_no_node_answers_the_fault_may_be_ours():

@@ -129,7 +129,8 @@ class Operator:
         began, first = world.hub.now, len(world.calls.made)
         code, out, err = self._terminal.typed(line)
         struck = any(call.fault for call in world.calls.made[first:]) or self._was_out(began)
-        overtaken = "is in progress" in err and len(world.service.made) > self._deployments
+        is_busy = bool(re.search(r"(?<!election )is (still )?in progress", err))
+        overtaken = is_busy and len(world.service.made) > self._deployments
         is_unknown = bool(re.search(r"unknown node |node \S+ not found", err))
         overtaken |= is_unknown and began - world.service.turned_at < _SHOWS_SECONDS
         if code and not (struck or overtaken):

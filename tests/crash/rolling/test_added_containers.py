@@ -73,7 +73,10 @@ def test_a_revision_without_them_gets_no_node():
     played = Adding("", "static", old=False, new=False)
     played.run()
     assert played.service.ended == []
-    assert any("no container ready" in " ".join(text.split()) for *_, text in played.aws.messages)
+    assert any(
+        "the ready container is missing" in " ".join(text.split())
+        for *_, text in played.aws.messages
+    )
 
 
 def test_the_leader_goes_last():

@@ -170,7 +170,7 @@ def test_a_rollback_that_is_held_without_a_quorum_says_so_and_so_does_its_remind
     )
     texts = [" ".join(text.split()) for _, subject, text in world.aws.messages if "held" in subject]
     assert (ran.wrong, len(texts)) == ((), 2)
-    assert all("may NOT serve" in text and "top no task" in text for text in texts)
+    assert all("may be DOWN" in text and "eave all tasks running" in text for text in texts)
 
 
 @pytest.mark.slow

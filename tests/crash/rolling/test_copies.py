@@ -43,7 +43,7 @@ def test_sound_copies_are_compared_once_for_each_node_and_not_at_each_poll(shape
     world = Rolling(shape)
     assert (world.ends(), len(world.given_up)) == ("Deployed", 3)
     assert 3 <= world.compared <= 8
-    assert "Copies of the data pass The copies of" in world.told
+    assert "Copies of the data pass Data matches on" in world.told
 
 
 @pytest.mark.parametrize("shape", ["one-more", "stop-first", "each"])
@@ -60,7 +60,7 @@ def test_an_odd_leader_that_cannot_hand_over_is_copied_by_nobody():
     world.without_transfer()
     world.held[odd := world.leader] = DAMAGED
     assert (world.ends(), world.given_up, list(world.held)) == ("RolledBack", [], [odd])
-    assert "Leadership cannot be moved, so stop its task" in world.told
+    assert "Leadership cannot be transferred, so stop the leader's task" in world.told
 
 
 def test_our_own_deployment_is_refused():
@@ -74,7 +74,7 @@ def test_without_a_majority_nobody_goes_and_nobody_joins(shape):
     world = Rolling(shape)
     world.held |= {world.leader: DAMAGED, world.follower: "other keys"}
     assert (world.ends(), world.given_up, len(world.held)) == ("Held", [], 2)
-    assert "it is not known which is right" in world.told
+    assert "no majority to show which copy is correct" in world.told
 
 
 def test_a_static_member_that_keeps_its_damage_does_not_count_against_the_version():
@@ -82,7 +82,7 @@ def test_a_static_member_that_keeps_its_damage_does_not_count_against_the_versio
     world.held[odd := world.follower] = DAMAGED
     assert (world.ends(), world.given_up) == ("Held", [odd])
     assert "differs from the majority" in world.told
-    assert "the new version's" not in world.told
+    assert "runs the new version" not in world.told
 
 
 @pytest.mark.parametrize(("shape", "gone"), [("one-more", 0), ("static", 1)])
@@ -92,7 +92,7 @@ def test_a_new_copy_that_is_not_whole_counts_against_the_version(shape, gone):
     seen = []
 
     def note():
-        if "That copy is the new version's" in world.told and not seen:
+        if "The affected node runs the new version" in world.told and not seen:
             seen.append(len(world.given_up))
 
     assert (world.ends(note), seen, world.copies()) == ("RolledBack", [gone], [WHOLE] * 3)
@@ -108,24 +108,24 @@ def test_the_last_new_copy_is_compared_too():
 
     world = Last("static")
     assert world.ends() == "RolledBack"
-    assert "That copy is the new version's" in world.told
+    assert "The affected node runs the new version" in world.told
 
 
 def test_no_copy_goes_while_the_copies_cannot_be_compared():
     world = Rolling("static")
     world.blind = True
-    world.ends(until=lambda: "under the rule copies-unknown" in world.told)
+    world.ends(until=lambda: "blocked by the copies-unknown rule" in world.told)
     assert (world.first.status, world.given_up) == ("RUNNING", [])
-    assert "cannot be compared now. A member is busy" in world.told
+    assert "Cannot compare the nodes' data right now. A member is busy" in world.told
 
 
 @pytest.mark.parametrize("shape", ["static", "stop-first"])
 def test_under_an_alarm_only_the_member_that_it_names_goes(shape):
     world = Rolling(shape)
     world.alarm = named = world.leader
-    assert world.ends(until=lambda: "under the rule copy-alarm" in world.told) != "Deployed"
+    assert world.ends(until=lambda: "blocked by the copy-alarm rule" in world.told) != "Deployed"
     assert world.given_up == [named]
-    assert "The server's alarm calls the copy of" in world.told
+    assert "A server alarm reports corrupt data on" in world.told
 
 
 @pytest.mark.parametrize("shape", ["one-more", "joining"])

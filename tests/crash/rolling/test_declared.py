@@ -111,9 +111,12 @@ def test_no_output_claims_a_quorum(cluster):
     for command in ("status", "plan", "watch", "history", f"report -o {at.folder}/page.html"):
         at.run(0, command)
     said = " ".join([at.printed, *(text for _, _, text in at.world.aws.messages)])
-    claims = r".{30}(?:tolerance (?:is|never)|must agree|it takes \d|in term|voters are|may fail).*"
+    claims = (
+        r".{30}(?:tolerance is|fault tolerance|can tolerate|\d required|term \d|quorum unconfirmed"
+        r"|voters (?:are|healthy)|can fail|\d to spare).*"
+    )
     assert re.findall(claims, said) == []
-    assert "quorum not known for this server: 3 nodes are ready" in " ".join(said.split())
+    assert "quorum unknown for this server type: 3 nodes are ready" in " ".join(said.split())
 
 
 @pytest.mark.slow
@@ -199,7 +202,7 @@ def test_the_last_node_must_leave_the_cluster_able_to_spare_one(cluster):
         at.wait(1)
     service.of_moment = NEVER_JOINS
     at.wait(1000)
-    assert "#/spare = false. It has waited under the rule" in at.message("waits")
+    assert "#/spare = false. The deployment has been blocked by the" in at.message("waits")
     assert at.world.first.status == "RUNNING"
 
 
@@ -215,7 +218,9 @@ def test_a_lasting_no_of_spare_is_reported_and_counts_not_against_the_version(cl
     at.world.server.state = lambda *asked: state(*asked) | {"spare": False}
     at.somebody_deploys()
     at.wait(1000)
-    assert "#/spare = false. It has waited under the rule" in at.message("can spare no node")
+    assert "#/spare = false. The deployment has been blocked by the" in at.message(
+        "can spare no node"
+    )
     at.world.server.state = state
     at.until_ended()
     assert at.world.first.ended.at == "Deployed"
@@ -228,7 +233,7 @@ def test_no_unlock_is_advised_for_a_node_that_may_only_echo_and_has_no_volume(cl
     at.somebody_deploys()
     at.wait(300)
     said = " ".join(at.run(0, "status").split())
-    assert ("unlock only the one" in said, "quorumshift unlock" in said) == (True, False)
+    assert ("unlock only the node" in said, "quorumshift unlock" in said) == (True, False)
     assert at.world.service.ended == []
 
 

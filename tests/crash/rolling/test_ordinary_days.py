@@ -30,7 +30,7 @@ from tests.sample import DIGEST
 
 __all__ = ["cluster"]
 pytestmark = pytest.mark.slow
-WHERE = "its secrets, files, volumes and network"
+WHERE = "the secrets, files, volumes and network"
 
 
 def strike(at, faults):
@@ -82,7 +82,8 @@ def test_a_retirement_takes_a_bad_secret_to_one_node_and_ends_by_itself_once_it_
     at = cluster(shape, "secret@0+900#2 notice@0")
     until_told(at, "held")
     assert (untouched(at), WHERE in at.message("held")) == (2, True)
-    assert not any("rolled back" in text.lower() for _, _, text in at.world.aws.messages)
+    texts = [text.lower() for _, _, text in at.world.aws.messages]
+    assert not any("rolled back" in text or "rolling back" in text for text in texts)
     for _ in range(10):
         at.wait(3 * HOUR)
     assert (untouched(at), len(voters(at))) == (0, 3)
@@ -233,7 +234,7 @@ def test_a_node_that_is_left_behind_is_named_and_may_follow_later(cluster):
     deploys(at, "deployed in part")
     at.wait(2 * HOUR)
     assert "has not updated node-3" in at.message("deployed in part")
-    assert (untouched(at), "has not reached node-3" in at.run(0, "status")) == (1, True)
+    assert (untouched(at), "has not been deployed to node-3" in at.run(0, "status")) == (1, True)
     at.world.service.update("node-3", at.world.new)
     until_told(at, "deployed")
     at.run(0, "rollback --yes")
@@ -243,7 +244,7 @@ def test_a_node_that_is_left_behind_is_named_and_may_follow_later(cluster):
 def test_rollback_restarts_no_node_that_was_left_behind(cluster):
     at = cluster("static,outside", "chain@0+5#1")
     deploys(at, "deployed in part")
-    assert "no restart of node-2 and node-3" in at.run(0, "rollback --yes")
+    assert "node-2 and node-3 will not be restarted" in at.run(0, "rollback --yes")
     assert (at.revisions(), untouched(at)) == (OLD, 2)
 
 
@@ -291,7 +292,7 @@ def test_a_fix_in_turn_does_not_forget_that_the_version_before_has_failed(cluste
 def test_a_deployment_outlasts_a_zone_without_capacity(cluster, shape):
     at = cluster(f"{shape},outside", "zone@0+1200#2")
     assert deploys(at, "deployed") > 1200
-    assert "under the rule" in at.message("waits")
+    assert "has been blocked by the" in at.message("waits")
 
 
 def test_nobody_is_advised_to_stop_a_version_for_a_zone(cluster):
@@ -344,7 +345,9 @@ def test_a_refused_switchover_is_reported_and_tried_again(cluster, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(at.world.raft, "transfer", refuse)
         deploys(at, "waits")
-    assert "no candidate. It has waited under the rule step-refused" in at.message("waits")
+    assert "no candidate. The deployment has been blocked by the step-refused rule" in at.message(
+        "waits"
+    )
     until_told(at, "deployed")
 
 
@@ -382,7 +385,7 @@ def test_a_version_that_only_waits_in_a_hold_is_still_judged(cluster, monkeypatc
         for name, value in replace(at.world.settings, deadline_minutes=10).environment().items():
             patch.setenv(name, value)
         deploys(at, "held")
-    assert "nobody has approved it" in at.message("held")
+    assert "it was never approved" in at.message("held")
     strike(at, "task@0")
     at.wait(900)
     assert (at.revisions(), len(voters(at))) == (OLD, 3)
@@ -448,7 +451,7 @@ def test_a_hold_is_withdrawn_before_its_locks_end_and_can_be_resumed(cluster):
     strike(at, "alarm@0+60")
     at.wait(2 * HOUR)
     assert (untouched(at), len(at.world.watcher.locked())) == (2, 3)
-    assert "is withdrawn from node-1 and node-3" in at.message("cleaned up")
+    assert "was withdrawn from node-1 and node-3" in at.message("cleaned up")
     at.run(0, "resume --yes")
     assert at.revisions() == NEW
 
@@ -471,7 +474,7 @@ def test_what_was_withdrawn_in_a_long_freeze_goes_on_by_itself(monkeypatch):
     world.watcher.at_rest = lambda: world.hub.now - world.began > 110_000
     world.run()
     assert not world.watcher.is_lost
-    assert any("is withdrawn from" in " ".join(text.split()) for _, _, text in world.aws.messages)
+    assert any("was withdrawn from" in " ".join(text.split()) for _, _, text in world.aws.messages)
     assert {task.set.revision for task in world.service.tasks} == {world.new}
 
 
@@ -479,7 +482,7 @@ def test_a_revision_of_ours_is_named(cluster):
     at = cluster("static,tagged,unbaked")
     at.world.aws.source.revisions[FIRST_REVISION] = "coreos/etcd:v3.5.30"
     at.run(0, "replace node-2 --yes")
-    assert "The guard has registered the revision of node-2" in at.message("deployed")
+    assert "registered a copy of your task definition for node-2" in at.message("deployed")
 
 
 def test_a_field_that_a_newer_botocore_shows_is_no_change(cluster):
