@@ -44,7 +44,7 @@ def test_the_error_of_the_last_poll_decides_between_hold_and_rollback(error, eve
 @rows(
     "keys, last, why",
     {
-        "no poll": ({}, None, "no poll ran"),
+        "no poll": ({}, None, "the deployment's status was never polled"),
         "a failed state": (failure(), ended(verdict.HELD), "it broke"),
     },
 )
@@ -59,13 +59,13 @@ def test_a_rollback_goes_on_while_its_poll_finds_no_danger():
 
 
 RESTART = record(restarts="s0", ended_by=EndedBy.CHECK, message="it crashed.")
-IN_VAIN = f"it crashed. It is stopped: {verdict.NOTHING_TO_UNDO}"
+IN_VAIN = f"it crashed. The deployment was stopped: {verdict.NOTHING_TO_UNDO}"
 
 
 @rows(
     "poll, why, kind, end",
     {
-        "held": (ended(verdict.HELD), "why", DeploymentHeld, "cannot go on: why. s1 is down."),
+        "held": (ended(verdict.HELD), "why", DeploymentHeld, "cannot continue: why. s1 is down."),
         "late": (
             ended("Late", cache=None),
             "why",
@@ -77,6 +77,12 @@ IN_VAIN = f"it crashed. It is stopped: {verdict.NOTHING_TO_UNDO}"
             "s1 is down",
             RollbackFailed,
             ": s1 is down. ",
+        ),
+        "the health is the cause, with different punctuation": (
+            replace(ended("Late", "no quorum It is odd"), health="No quorum. It is odd."),
+            "no quorum It is odd",
+            RollbackFailed,
+            ": no quorum It is odd. ",
         ),
         "nothing to undo": (
             ended("Late", cache={"record": RESTART}),
@@ -119,7 +125,7 @@ def test_a_failed_execution_blames_the_version_only_if_a_poll_has():
     event = endings.event_after_failure(
         execution_data(observation={"meaning": {"cause": "a crash"}})
     )
-    assert event == Condemned(id_for(ARN), "its execution has failed")
+    assert event == Condemned(id_for(ARN), "its Step Functions execution failed")
 
 
 @rows(
@@ -164,7 +170,7 @@ CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
             | failure("RollbackFailed"),
             HELD,
             False,
-            f"{LOOK_OUTSIDE}. Then deploy a fix in your usual way",
+            f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool",
         ),
         "the good version fails too": (
             CRASHES | failure("RollbackFailed"),

@@ -69,7 +69,7 @@ def end_of_rollback(poll: Poll) -> tuple[Stuck, DeploymentHeld | RollbackFailed]
             f"{NOTHING_TO_UNDO}"
         )
         return Stuck(own, why), DeploymentHeld(f"Deployment {own} cannot continue: {why}")
-    health = "" if poll.health.rstrip(". ") in meaning.cause else poll.health
+    health = "" if _normalized(poll.health) in _normalized(meaning.cause) else poll.health
     cause = f"{meaning.cause.rstrip('. ')}. {health}"
     if meaning.error == HELD:
         return Stuck(own, meaning.cause), DeploymentHeld(
@@ -78,6 +78,11 @@ def end_of_rollback(poll: Poll) -> tuple[Stuck, DeploymentHeld | RollbackFailed]
     return Stuck(own, meaning.cause), RollbackFailed(
         f"the rollback of {own} did not finish: {cause}"
     )
+
+
+def _normalized(text: str) -> str:
+    """Drop case and full stops, because ``health_text`` turns each reason into a sentence."""
+    return text.lower().replace(".", "").strip()
 
 
 def has_been_held(data: DeployState) -> bool:
