@@ -58,7 +58,7 @@ class Raft:
     without: tuple[str, ...] = key(
         Unsaid(),
         pattern="|".join(OPTIONAL),
-        allowed="learners or transfer",
+        allowed="learners or transfer (removal is required, or old nodes would remain voters)",
     )
     """The optional features that your Raft implementation lacks: learners, leadership transfer, or
     both. Member removal isn't optional, because old voters would stay in the cluster forever. For

@@ -142,7 +142,7 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
         return
     if not seen.cluster.nodes:
         checks.fail(
-            _ANSWERS, "no nodes were found", "fix the ECS service problems reported above first"
+            _ANSWERS, "no nodes were found", "resolve the ECS service problems reported above first"
         )
         checks.skip(because("no nodes were found"), _LIST, *judged)
         return
@@ -221,7 +221,7 @@ def check_healthy(
     """Check that a deployment would begin."""
     verdict = assess(cluster, policy, dialect.limited_contract)
     fix = (
-        "fix the problem above. If an election is in progress, run `quorumshift verify` to wait "
+        "resolve the problem above. If an election is in progress, run `quorumshift verify` to wait "
         "for it"
     )
     checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
@@ -253,7 +253,7 @@ def check_health(
         possible,
         _HANDOVER,
         steps if possible else found.sentence,
-        "fix the problem above. Run `quorumshift plan` for details",
+        "resolve the problem above. Run `quorumshift plan` for details",
     )
 
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.doctor.checks import DEFERRED, NOT_APPLICABLE, WARNING, Check, CheckState, Group
+from quorumshift.doctor.titles import title_of
 from quorumshift.domain.data import to_json
 from quorumshift.domain.text import counted, one_line
 from quorumshift.report.wrapping import folded
@@ -40,13 +41,13 @@ def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:
         omitted, groups = _routine_summary(groups), _without_routine(groups)
     for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
         state, checks = same
-        names = ", ".join(group.name for group in alike)
+        names = ", ".join(title_of(group.name) for group in alike)
         warns = any(one.seen.startswith(WARNING) for one in checks)
         if brief and state is not CheckState.FAIL and not warns:
             lines += folded(f"{state.name:<4} ", f"{names}: {_summary(checks)}")
             continue
         lines += folded(f"{state.name:<4} ", names)
-        for check in _gathered(checks):
+        for check in _gathered([_titled(one) for one in checks]):
             lines += _check(check)
     return "\n".join([*lines, *omitted, _total(groups)])
 
@@ -55,8 +56,12 @@ def troubles(groups: Sequence[Group]) -> str:
     """Only the checks that fail or warn, and the counts."""
     checks = (one for group in groups for one in group.checks)
     bad = (one for one in checks if one.state is CheckState.FAIL or one.seen.startswith(WARNING))
-    lines = [line for one in bad for line in _check(one)]
+    lines = [line for one in bad for line in _check(_titled(one))]
     return "\n".join([f"doctor: {_total(_without_routine(groups))}", *lines])
+
+
+def _titled(check: Check) -> Check:
+    return replace(check, name=title_of(check.name))
 
 
 def _is_routine(check: Check) -> bool:

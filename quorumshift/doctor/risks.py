@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from quorumshift.doctor.checks import Check, CheckState, Group
+from quorumshift.doctor.titles import title_of
 
 _RISKY_GROUPS = ("voters", "roles", "images", "notifications", "schedule")
 _RISKS = {"network": ("zones", "tasks ↔ tasks")}
@@ -38,14 +39,15 @@ def is_risk(group: str, name: str) -> bool:
 def failures(
     groups: Sequence[Group], skipped: Collection[str], *, observes: bool = False
 ) -> tuple[list[str], list[str]]:
-    """Return the names of the failed checks that the guard needs, and of the risks. One that
-    only ``observes`` works however ECS deploys."""
-    failed = dict.fromkeys(one for one in _failed(groups) if one[1] not in skipped)
+    """Return the titles of the failed checks that the guard needs, and of the risks. One that
+    only ``observes`` works however ECS deploys. ``skipped``: names or titles."""
+    ignored = {title_of(one) for one in skipped}
+    failed = dict.fromkeys(one for one in _failed(groups) if title_of(one[1]) not in ignored)
     needed: list[str] = []
     risks: list[str] = []
     for group, name in failed:
         works = is_risk(group, name) or (observes and group == "deployment")
-        (risks if works else needed).append(name)
+        (risks if works else needed).append(title_of(name))
     return needed, risks
 
 

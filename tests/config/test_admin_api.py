@@ -32,18 +32,18 @@ def test_the_table_reaches_the_functions(write: Any) -> None:
 @pytest.mark.parametrize("name", ["consul", "vault", "rqlite"])
 def test_what_cannot_be_handed_over_is_never_deployed(write: Any, name: str) -> None:
     said = refusal(write(example(name)))
-    assert "quorumshift.toml:8: raft.http is not enough for a safe handover" in said
-    assert "no `committed`" in said
-    assert "no `promote`" in said
+    assert "quorumshift.toml:9: raft.http does not support a safe handover" in said
+    assert "without `committed`" in said
+    assert "without `promote`" in said
 
 
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ('"http"', '"etcd"', ':8: raft.http needs raft.dialect = "http"'),
-        ("#/raft/term", "term", ":12: raft.http.term must be like"),
-        ("never", "newer", "raft.http.newer is not a name that is allowed"),
-        ("/admin/state", "/a" * 400, "raft.http may have 1300 characters"),
+        ('"http"', '"etcd"', ':8: raft.http requires raft.dialect = "http"'),
+        ("#/raft/term", "term", ":12: raft.http.term must be a JSON pointer"),
+        ("never", "newer", "raft.http.newer is not a valid key"),
+        ("/admin/state", "/a" * 400, "raft.http is too long (1325 characters, limit 1300)"),
     ],
 )
 def test_mistakes_are_placed(write: Any, old: str, new: str, said: str) -> None:
@@ -52,12 +52,12 @@ def test_mistakes_are_placed(write: Any, old: str, new: str, said: str) -> None:
 
 def test_calls_that_the_raft_lacks_need_no_path(write: Any) -> None:
     file = write(example("complete").replace("promote =", "#").replace("transfer =", "#"))
-    assert "no `transfer`" in refusal(file, {"raft.without": ["learners"]})
-    assert "no `promote`" in refusal(file, {"raft.without": ["transfer"]})
+    assert "without `transfer`" in refusal(file, {"raft.without": ["learners"]})
+    assert "without `promote`" in refusal(file, {"raft.without": ["transfer"]})
     more = {"raft.without": ["learners", "transfer"], "service.desired_count": 5}
     resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
     raft = wired(Settings.of(load(file, more), **resources))
     assert isinstance(raft, MappedRaft)
     assert (raft.dialect.learners_at_a_time, raft._api.gaps()) == (0, ())
-    with pytest.raises(ChangeRefused, match="no such call"):
+    with pytest.raises(ChangeRefused, match="cannot transfer leadership"):
         raft.transfer("1", [])

@@ -91,25 +91,29 @@ def test_what_can_stand_together(write: Any, keys: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("keys", "at", "says"),
     [
-        (without({**VPC, **PUBLIC}, "vpc"), "private_subnets", ["needs adopt.vpc, which is"]),
+        (without({**VPC, **PUBLIC}, "vpc"), "private_subnets", ["requires adopt.vpc, which is"]),
         (
             without({**VPC, **PUBLIC}, "private_subnets"),
             "",
-            ["adopt.private_subnets must name two"],
+            ["adopt.private_subnets must list at least two"],
         ),
         (
             {**VPC, **PUBLIC, "private_subnets": ["subnet-0a1b2c3d"]},
             "private_subnets",
-            ["two or more subnets", "zone"],
+            ["at least two subnets", "zone"],
         ),
-        (without({**VPC, **PUBLIC}, "public_subnets"), "", ["adopt.public_subnets must name two"]),
+        (
+            without({**VPC, **PUBLIC}, "public_subnets"),
+            "",
+            ["adopt.public_subnets must list at least two"],
+        ),
         (
             without({**VPC, **PUBLIC}, "outgoing_addresses"),
             "",
             ["adopt.outgoing_addresses is missing", "NAT"],
         ),
-        ({**VPC, **PUBLIC, **BALANCER}, "public_subnets", ["remove the key"]),
-        (BALANCER, "load_balancer", ["needs adopt.vpc"]),
+        ({**VPC, **PUBLIC, **BALANCER}, "public_subnets", ["Remove the key"]),
+        (BALANCER, "load_balancer", ["requires adopt.vpc"]),
         (
             {**VPC, "load_balancer": BALANCER["load_balancer"]},
             "load_balancer",
@@ -118,10 +122,10 @@ def test_what_can_stand_together(write: Any, keys: dict[str, Any]) -> None:
         (
             {**VPC, **PUBLIC, "load_balancer_security_group": "sg-0a1b2c3d"},
             "load_balancer_security_group",
-            ["needs adopt.load_balancer,"],
+            ["requires adopt.load_balancer,"],
         ),
         (without(TRAFFIC, "green_target_group"), "blue_target_group", ["green_target_group"]),
-        (without(TRAFFIC, *GROUPS), "production_listener", ["needs adopt.blue_target_group"]),
+        (without(TRAFFIC, *GROUPS), "production_listener", ["requires adopt.blue_target_group"]),
         (without(TRAFFIC, "production_listener"), "test_listener", ["adopt.production_listener"]),
         (
             {**TRAFFIC, "test_listener": TRAFFIC["production_listener"]},
@@ -136,21 +140,29 @@ def test_what_can_stand_together(write: Any, keys: dict[str, Any]) -> None:
         (
             {**TRAFFIC, "load_balancer": f"{_ELASTIC}:loadbalancer/app/other/0123456789abcdef"},
             "production_listener",
-            ["must be a listener of", "app/other"],
+            ["must be a listener on", "app/other"],
         ),
-        (without(ALL, "cluster"), "service", ["needs adopt.cluster,"]),
-        (without(ALL, "tasks_security_group"), "service", ["needs adopt.tasks_security_group,"]),
-        (without(ALL, "execution_role"), "service", ["needs adopt.execution_role,"]),
-        (without(ALL, "test_listener"), "service", ["needs adopt.test_listener,"]),
-        (without(ALL, "service"), "task_role", ["needs adopt.service,"]),
-        ({"vpc": "my-vpc"}, "vpc", ["vpc-… as AWS writes it", '"my-vpc"']),
+        (without(ALL, "cluster"), "service", ["requires adopt.cluster,"]),
+        (without(ALL, "tasks_security_group"), "service", ["requires adopt.tasks_security_group,"]),
+        (without(ALL, "execution_role"), "service", ["requires adopt.execution_role,"]),
+        (without(ALL, "test_listener"), "service", ["requires adopt.test_listener,"]),
+        (without(ALL, "service"), "task_role", ["requires adopt.service,"]),
+        ({"vpc": "my-vpc"}, "vpc", ["an ID such as vpc-0123abcd", '"my-vpc"']),
         ({**VPC, "private_subnets": "subnet-0a1b2c3d"}, "private_subnets", ["a list of strings"]),
-        ({**VPC, "private_subnets": [7]}, "private_subnets", ["a list of strings", "7 is not"]),
-        ({**VPC, "private_subnets": ["x"]}, "private_subnets", ["subnet-…", '"x" is not']),
+        (
+            {**VPC, "private_subnets": [7]},
+            "private_subnets",
+            ["Each item must be an ID", "invalid item, 7"],
+        ),
+        (
+            {**VPC, "private_subnets": ["x"]},
+            "private_subnets",
+            ["an ID such as subnet-", 'invalid item, "x"'],
+        ),
         (
             {**VPC, "private_subnets": ["subnet-0a1b2c3d"] * 2},
             "private_subnets",
-            ['names "subnet-0a1b2c3d" twice'],
+            ['lists "subnet-0a1b2c3d" more than once'],
         ),
     ],
 )
@@ -167,20 +179,20 @@ def test_what_is_missing_is_named_at_the_key_that_needs_it(
 
 def test_only_ecs_bakes(write: Any) -> None:
     bakes = "[deployment]\nbake_minutes = 100\n"
-    assert "deployment.bake_minutes needs deployment.engine" in refusal(write({}, before=bakes))
+    assert "deployment.bake_minutes requires deployment.engine" in refusal(write({}, before=bakes))
     by_ecs = f'{bakes}engine = "ecs"\n'
     assert load(write({}, before=by_ecs)).deployment.bake_minutes == 100
     late = f"{by_ecs}termination_wait_minutes = 80\n"
     said = refusal(write({}, before=late))
     assert "must be more than 189, not 180" in said
-    assert "stay for 180 (termination_wait_minutes and bake_minutes)" in said
+    assert "keep running for 180 minutes (termination_wait_minutes and bake_minutes)" in said
 
 
 def test_ecs_needs_neither_group_for_its_rule(write: Any) -> None:
     by_ecs = '[deployment]\nengine = "ecs"\n'
     keys = {**VPC, **BALANCER, **PRODUCTION}
     assert load(write(keys, before=by_ecs)).adopt.production_listener
-    assert "adopt.production_listener needs adopt.blue_target_group" in refusal(write(keys))
+    assert "adopt.production_listener requires adopt.blue_target_group" in refusal(write(keys))
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
@@ -197,18 +209,18 @@ def test_a_service_of_ecs_is_adopted_with_its_groups_and_the_roles_of_its_hooks(
         True,
         False,
     )
-    assert "adopt.hook_roles needs deployment.engine" in refusal(write(keys))
+    assert "adopt.hook_roles requires deployment.engine" in refusal(write(keys))
     fewer = without(without(ALL, "blue_target_group"), "green_target_group")
-    assert "needs adopt.blue_target_group" in refusal(write(fewer, before=by_ecs))
+    assert "requires adopt.blue_target_group" in refusal(write(fewer, before=by_ecs))
 
 
 def test_a_service_only_moves_from_codedeploy_to_ecs(write: Any) -> None:
     moved = "[deployment]\nmoved_from_codedeploy = true\n"
-    assert "moved_from_codedeploy needs deployment.engine" in refusal(write({}, before=moved))
+    assert "moved_from_codedeploy requires deployment.engine" in refusal(write({}, before=moved))
     by_ecs = f'{moved}engine = "ecs"\n'
     assert load(write(ALL, before=by_ecs)).adopt.service
     keys = {**VPC, **BALANCER, **PRODUCTION}
-    assert "needs adopt.blue_target_group" in refusal(write(keys, before=by_ecs))
+    assert "requires adopt.blue_target_group" in refusal(write(keys, before=by_ecs))
 
 
 def test_who_made_the_service_scales_it(write: Any) -> None:
@@ -230,16 +242,16 @@ def test_a_secret_that_is_there_is_named_with_the_key_of_its_json(write: Any) ->
 @pytest.mark.parametrize(
     ("before", "value", "says"),
     [
-        ("secrets = { KEY = 'api-key' }\n", "prod/key", "is in [service.secrets] too"),
-        ("environment = { KEY = '' }\n", "prod/key", "is in [service.environment] too"),
+        ("secrets = { KEY = 'api-key' }\n", "prod/key", "is also set in [service.secrets]"),
+        ("environment = { KEY = '' }\n", "prod/key", "is also set in [service.environment]"),
         (
             "[database]\nsecret = 's'\nenvironment = { KEY = 'host' }\n",
             "prod/key",
-            "is in [database.environment] too",
+            "is also set in [database.environment]",
         ),
-        ("", "my-secret#key", "must be the whole ARN"),
-        ("", "prod/key#", "the name or the ARN of a secret"),
-        ("", "", "the name or the ARN of a secret"),
+        ("", "my-secret#key", "complete ARN"),
+        ("", "prod/key#", "a secret name or ARN"),
+        ("", "", "a secret name or ARN"),
     ],
 )
 def test_a_secret_has_one_source_and_a_name_that_can_be_granted(
@@ -264,7 +276,7 @@ def test_listeners_that_are_adopted_are_taken_to_speak_https(write: Any) -> None
     assert "load_balancer.host is missing" in refusal(
         write(TRAFFIC, before="[load_balancer]\nlistener_port = 443\n")
     )
-    assert "both are adopted" in refusal(write(TRAFFIC, before=SECURED))
+    assert "both listeners are adopted" in refusal(write(TRAFFIC, before=SECURED))
 
 
 def test_a_test_listener_that_is_made_needs_a_certificate(write: Any) -> None:

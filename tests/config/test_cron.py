@@ -12,42 +12,42 @@ from quorumshift.config.cron import check_cron
 @pytest.mark.parametrize(
     ("fields", "says"),
     [
-        ("0 4 1 * * *", "day of the month (field 3) or a day of the week (field 5)"),
-        ("0 4 ? * ? *", "EventBridge Scheduler refuses both, and neither"),
-        ("0 4 * * MON-FRI *", "not '*' and 'MON-FRI'"),
-        ("99 99 * * ? *", "0 to 59 as minutes (field 1), not '99'"),
-        ("0 24 * * ? *", "0 to 23 as hours (field 2)"),
-        ("0 4 0 * ? *", "1 to 31 as days of the month (field 3)"),
-        ("0 4 32 * ? *", "1 to 31 as days of the month"),
-        ("0 4 1 13 ? *", "1 to 12 or JAN to DEC as months (field 4)"),
-        ("0 4 ? * 0 *", "1 to 7 or SUN to SAT as days of the week (field 5)"),
+        ("0 4 1 * * *", "day of month (field 3) and day of week (field 5)"),
+        ("0 4 ? * ? *", "must have ? in exactly one of"),
+        ("0 4 * * MON-FRI *", "Found '*' and 'MON-FRI'"),
+        ("99 99 * * ? *", "'99', in minutes (field 1). Use 0 to 59"),
+        ("0 24 * * ? *", "hours (field 2). Use 0 to 23"),
+        ("0 4 0 * ? *", "days of the month (field 3). Use 1 to 31"),
+        ("0 4 32 * ? *", "days of the month (field 3). Use 1 to 31"),
+        ("0 4 1 13 ? *", "months (field 4). Use 1 to 12 or JAN to DEC"),
+        ("0 4 ? * 0 *", "days of the week (field 5). Use 1 to 7 or SUN to SAT"),
         ("0 4 ? * MONDAY *", "1 to 7 or SUN to SAT"),
-        ("0 4 * * ? 1969", "1970 to 2199 as years (field 6)"),
+        ("0 4 * * ? 1969", "years (field 6). Use 1970 to 2199"),
         ("0 4 * * ? 2200", "1970 to 2199"),
-        ("? 4 * * ? *", "minutes (field 1), not '?'"),
-        ("0/0 4 * * ? *", "step by 1 to 59"),
-        ("0/60 4 * * ? *", "step by 1 to 59"),
-        ("*/x 4 * * ? *", "step by 1 to 59"),
-        ("0, 4 * * ? *", "minutes (field 1), not '0,'"),
-        ("*,5 4 * * ? *", "minutes (field 1), not '*,5'"),
-        ("0 -4 * * ? *", "hours (field 2), not '-4'"),
-        ("30-10 4 * * ? *", "smaller number"),
-        ("0 4 ? * FRI-MON *", "two ranges with a comma"),
+        ("? 4 * * ? *", "'?', in minutes (field 1)"),
+        ("0/0 4 * * ? *", "after / must be 1 to 59"),
+        ("0/60 4 * * ? *", "after / must be 1 to 59"),
+        ("*/x 4 * * ? *", "after / must be 1 to 59"),
+        ("0, 4 * * ? *", "'0,', in minutes (field 1)"),
+        ("*,5 4 * * ? *", "'*,5', in minutes (field 1)"),
+        ("0 -4 * * ? *", "'-4', in hours (field 2)"),
+        ("30-10 4 * * ? *", "descending range"),
+        ("0 4 ? * FRI-MON *", "two ascending ranges separated by a comma"),
         ("0 4 L-3 * ? *", "days of the month"),
         ("0 4 W * ? *", "days of the month"),
-        ("0 4 ? * 3#6 *", "1st to the 5th"),
-        ("0 4 ? * 3#1,6#3 *", "1st to the 5th"),
-        ("0 4 32W * ? *", "1 to 31 as days of the month"),
+        ("0 4 ? * 3#6 *", "after # must be 1 to 5"),
+        ("0 4 ? * 3#1,6#3 *", "after # must be 1 to 5"),
+        ("0 4 32W * ? *", "days of the month (field 3). Use 1 to 31"),
         ("0 4 ? * 8#1 *", "1 to 7 or SUN to SAT"),
         ("0 4 ? * 8L *", "1 to 7 or SUN to SAT"),
-        ("0 4 1 1/12 ? *", "step by 1 to 11"),
-        ("0 4 * * ?", "six fields"),
-        ("0 4 * * ? * *", "six fields"),
+        ("0 4 1 1/12 ? *", "after / must be 1 to 11"),
+        ("0 4 * * ?", "six-field"),
+        ("0 4 * * ? * *", "six-field"),
     ],
 )
 @pytest.mark.parametrize("read", [check_cron, read_cron])
 def test_what_scheduler_refuses_is_refused_with_its_rule(read, fields: str, says: str) -> None:
-    with pytest.raises(ValueError, match=r"^must ") as caught:
+    with pytest.raises(ValueError, match=r"^(must|has) ") as caught:
         read(f"cron({fields})")
     assert says in str(caught.value)
 
@@ -55,7 +55,7 @@ def test_what_scheduler_refuses_is_refused_with_its_rule(read, fields: str, says
 @pytest.mark.parametrize("text", ["", "rate(5 minutes)", "cron", "cron(0 4 * * ? *", "0 4 * * ? *"])
 @pytest.mark.parametrize("read", [check_cron, read_cron])
 def test_what_is_no_cron_is_refused(read, text: str) -> None:
-    with pytest.raises(ValueError, match="six fields"):
+    with pytest.raises(ValueError, match="six-field"):
         read(text)
 
 

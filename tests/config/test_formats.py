@@ -18,9 +18,9 @@ from tests.config.files import ROOT, SMALLEST, refusal
 
 OF_FORMAT_1 = [
     ("[load_balancer]\n", "load_balancer.plain_http", True, "PLAIN HTTP"),
-    ("[alarms]\nperiod_seconds = 10\n", "alarms.period_seconds", 60, "10 counts as 60"),
-    ("[alarms]\nperiod_seconds = 30\n", "alarms.period_seconds", 60, "30 counts as 60"),
-    ("[raft]\nlock_minutes = 5\n", "raft.lock_minutes", 60, "5 counts as 60"),
+    ("[alarms]\nperiod_seconds = 10\n", "alarms.period_seconds", 60, "10 is treated as 60"),
+    ("[alarms]\nperiod_seconds = 30\n", "alarms.period_seconds", 60, "30 is treated as 60"),
+    ("[raft]\nlock_minutes = 5\n", "raft.lock_minutes", 60, "5 is treated as 60"),
 ]
 
 
@@ -39,15 +39,15 @@ def test_the_warning_reaches_standard_error_once(write):
     program = f"from quorumshift.config import load; load({str(file)!r}); load({str(file)!r})"
     ran = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert (ran.stdout, ran.stderr.count("\n")) == ("", 1)
-    assert ran.stderr.startswith(f"WARNING: {file}:3: the listeners speak PLAIN HTTP")
+    assert ran.stderr.startswith(f"WARNING: {file}:3: the listeners use PLAIN HTTP")
 
 
 @pytest.mark.parametrize("read", [load, load_raft])
 @pytest.mark.parametrize(
     ("value", "says"),
     [
-        (FORMAT + 1, "install the newer quorumshift"),
-        *((bad, "whole") for bad in (0, "true", "'3'")),
+        (FORMAT + 1, "Upgrade quorumshift"),
+        *((bad, "positive integer") for bad in (0, "true", "'3'")),
     ],
 )
 def test_a_newer_format_is_refused_before_its_unknown_keys(write, read, value, says):
@@ -72,7 +72,7 @@ def test_only_a_file_without_a_format_may_call_its_own_configuration_blue_green(
     text += '[deployment]\nconfig = "blue-green"\n'
     file.write_text(text)
     assert checked(load(file)).deployment.config == "blue-green"
-    assert "counts as a configuration of your own" in caplog.text
+    assert "is treated as a custom CodeDeploy configuration" in caplog.text
     file.write_text(f"format = 3\n{text}")
-    with pytest.raises(InvalidConfiguration, match="is a strategy of ECS"):
+    with pytest.raises(InvalidConfiguration, match="is an ECS deployment strategy"):
         load(file)

@@ -53,7 +53,9 @@ def test_a_path_may_have_a_query(write: Any) -> None:
     asked = "/v1/sys/health?standbyok=true&perfstandbyok=true"
     service = load(write(f'{SMALLEST}health_path = "{asked}"\n')).service
     assert (service.health_url, service.trial) == (f":8080{asked}", asked)
-    assert "with its query" in refusal(write(f'{SMALLEST}health_path = "/a?b=$(c)"\n'))
+    assert "with an optional query string" in refusal(
+        write(f'{SMALLEST}health_path = "/a?b=$(c)"\n')
+    )
 
 
 def test_there_may_be_several_checks_and_each_is_written_back_as_it_was(write: Any) -> None:
@@ -64,7 +66,7 @@ def test_there_may_be_several_checks_and_each_is_written_back_as_it_was(write: A
     given = [{"name": "other", "path": "/"}]
     assert load(write(SMALLEST + CHECK), {"checks": given}).checks == (OwnCheck("other", "/"),)
     said = refusal(write(SMALLEST), {"checks": [{"name": "other"}]})
-    assert said.startswith("checks[1], given as an option, must have one of")
+    assert said.startswith("checks[1] (set by an option) must set exactly one of")
 
 
 def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
@@ -76,25 +78,37 @@ def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
 @pytest.mark.parametrize(
     ("text", "line", "says"),
     [
-        ("[service]\n", 1, ["service.name", "is missing", "a letter first"]),
+        ("[service]\n", 1, ["service.name", "is missing", "starting with a letter"]),
         ("[service]\nname = 3\n", 2, ["service.name", "a string", "not 3"]),
         ('[service]\nname = "Orders"\n', 2, ["service.name", "0-9 and -", '"Orders"']),
         (SMALLEST + "\n# why\nport = 70000\n", 5, ["service.port", "between 1 and 65,535"]),
-        (SMALLEST + "port = true\n", 3, ["service.port", "a whole number", "not true"]),
-        (SMALLEST + "ports = 1\n", 3, ["service.ports", "is not known", "websocket_path"]),
-        (SMALLEST + "[rafts]\nport = 1\n", 3, ["rafts", "is not known", "raft, load_balancer"]),
+        (SMALLEST + "port = true\n", 3, ["service.port", "an integer", "not true"]),
+        (SMALLEST + "ports = 1\n", 3, ["service.ports", "is not a known key", "websocket_path"]),
+        (
+            SMALLEST + "[rafts]\nport = 1\n",
+            3,
+            ["rafts", "is not a known table", "raft, load_balancer"],
+        ),
         (SMALLEST + "[[raft]]\n", 3, ["raft", "must be a table"]),
         ("raft = 1\n" + SMALLEST, 1, ["raft", "must be a table", "not 1"]),
         ("service.name = 'a b'\n", 1, ["service.name", '"a b"']),
-        (SMALLEST + "[raft]\ntolerance = 'one'\n", 4, ["raft.tolerance", "whole number"]),
+        (SMALLEST + "[raft]\ntolerance = 'one'\n", 4, ["raft.tolerance", "integer"]),
         (SMALLEST + "[raft]\nsettle_deadline_seconds = nan\n", 4, ["between 1 and 600"]),
         (SMALLEST + '[raft]\ndialect = "zab"\n', 4, ["must be etcd, http, ", '"zab"']),
         (SMALLEST + '[database]\nsecret = "rds!db-1"\n', 4, ["every seven days"]),
-        (SMALLEST + '[deployment]\nfreeze = ["Fri - Mo"]\n', 4, ["is not a period like Fri 16:00"]),
-        (SMALLEST + '[alarms]\nown = ["a", "a"]\n', 4, ["alarms.own", "twice"]),
+        (
+            SMALLEST + '[deployment]\nfreeze = ["Fri - Mo"]\n',
+            4,
+            ["is not a valid period. Examples: Fri 16:00"],
+        ),
+        (SMALLEST + '[alarms]\nown = ["a", "a"]\n', 4, ["alarms.own", "more than once"]),
         (SMALLEST + '[alarms]\nown = ["a", "b", "c", "d", "e"]\n', 4, ["at most 4", "not 5"]),
-        (SMALLEST + "checks = 1\n", 3, ["service.checks", "is not known"]),
-        (SMALLEST + "[checks]\nseconds = 1\n", 3, ["checks must be tables, each [[checks]]"]),
+        (SMALLEST + "checks = 1\n", 3, ["service.checks", "is not a known key"]),
+        (
+            SMALLEST + "[checks]\nseconds = 1\n",
+            3,
+            ["checks must be an array of tables ([[checks]])"],
+        ),
         (SMALLEST + CHECK + "[[checks]]\nseconds = 1\n", 6, ["checks[2].name is missing"]),
         (SMALLEST + CHECK + '[[checks]]\nname = "<b>"\n', 7, ["checks[2].name must be up to 40"]),
         (SMALLEST + "[service.environment]\nA = 1\n", 4, ["service.environment.A", "a string"]),
@@ -118,7 +132,7 @@ def test_a_mistake_is_named_with_its_line(
 @pytest.mark.parametrize(
     ("text", "line", "says"),
     [
-        ("desired_count = 4\n", 3, ["not 4", "no more failures than 3", "use 3 or 5"]),
+        ("desired_count = 4\n", 3, ["not 4", "no more failures than one of 3", "Use 3 or 5"]),
         ("desired_count = 2\n", 3, ["3, 5, 7 or 9", "not 2"]),
         ("desired_count = 11\n", 3, ["must be 3, 5, 7 or 9, not 11"]),
         ("[raft]\ntolerance = 2\n", 4, ["raft.tolerance", "at most 1", "3 voters"]),
@@ -128,37 +142,37 @@ def test_a_mistake_is_named_with_its_line(
         ("memory = 700\n", 3, ["service.memory", "512 to 2,048"]),
         ("capacity_providers = { FARGATE = 0 }\n", 3, ["service.capacity_providers", "weight"]),
         ("capacity_providers = { EC2 = 1 }\n", 3, ["FARGATE|FARGATE_SPOT"]),
-        ("on_demand_base = 3\n", 3, ["service.on_demand_base", "needs FARGATE_SPOT"]),
+        ("on_demand_base = 3\n", 3, ["service.on_demand_base", "requires FARGATE_SPOT"]),
         ("[load_balancer]\ntest_listener_port = 8080\n", 4, ["must differ", "8080"]),
         ("[load_balancer]\nhealth_timeout_seconds = 30\n", 4, ["less than", "(30)"]),
         (
             "health_port = 3001\n",
             1,
-            ["service.trial_path", "port 3001", "what port 8080 answers"],
+            ["service.trial_path", "port 3001", "no path to test on port 8080"],
         ),
         (
             'health_port = 3001\nwebsocket_path = "/ws"\n[trial]\nrequests = 10\n',
             6,
-            ["trial.requests", "needs service.trial_path"],
+            ["trial.requests", "requires service.trial_path"],
         ),
         ("[raft]\npeer_port = 8080\n", 4, ["raft.peer_port", "service.port"]),
         ("[raft]\npeer_port = 2379\n", 4, ["raft.peer_port", "raft.port"]),
-        ('[discovery]\nkind = "postgres"\n', 4, ['kind needs raft.dialect = "snaketron"']),
+        ('[discovery]\nkind = "postgres"\n', 4, ['kind requires raft.dialect = "snaketron"']),
         ('[raft]\ntls_name = "etcd"\n', 4, ["raft.tls_name", 'raft.tls = "verify-full"']),
-        ('[raft]\nsecret = "etcd-client"\n', 4, ["raft.secret", "the whole ARN"]),
+        ('[raft]\nsecret = "etcd-client"\n', 4, ["raft.secret", "complete ARN"]),
         ('[raft]\ndialect = "snaketron"\ntls = "verify-full"\n', 5, ["raft.tls", '= "etcd"']),
         ('[raft]\ndialect = "snaketron"\nsecret = "s"\n', 5, ["raft.secret", '= "etcd"']),
         ('[raft]\ndialect = "snaketron"\nsnapshot_days = 1\n', 5, ["raft.snapshot_days"]),
         (
             '[raft]\ndialect = "snaketron"\n[discovery]\nkind = "postgres"\n[database]\n',
             7,
-            ["database.secret", "is missing", 'discovery.kind is "postgres"'],
+            ["database.secret", "is required", 'discovery.kind is "postgres"'],
         ),
         (
             '[raft]\ndialect = "snaketron"\n[discovery]\nkind = "postgres"\n'
             '[database]\nsecret = "s"\n',
             7,
-            ["database.region", "is missing", "column"],
+            ["database.region", "is required", "column"],
         ),
         (
             '[database]\nreader_secret = "s"\n[raft]\ndialect = "snaketron"\n',
@@ -169,69 +183,105 @@ def test_a_mistake_is_named_with_its_line(
             '[database]\nreader_secret = "database-reader"\nsecret = "s"\nregion = "r"\n'
             '[discovery]\nkind = "postgres"\n[raft]\ndialect = "snaketron"\n',
             4,
-            ["database.reader_secret", "the whole ARN", "database-reader"],
+            ["database.reader_secret", "complete ARN", "database-reader"],
         ),
         (
             '[database.environment]\nA = "host"\n',
             3,
-            ["database.environment", "database.secret, which is missing"],
+            ["database.environment", "requires database.secret"],
         ),
         (
             'environment = { A = "" }\n[database]\nsecret = "s"\nenvironment = { A = "host" }\n',
             6,
-            ["database.environment", "in [service.environment] too"],
+            ["database.environment", "also set in [service.environment]"],
         ),
         (
             'secrets = { A = "aa" }\n[database.environment]\nA = "port"\n',
             5,
-            ["database.environment.A", "in [service.secrets] too"],
+            ["database.environment.A", "also set in [service.secrets]"],
         ),
-        ('[database]\nsecret = "my-secret"\n', 4, ["the whole ARN", "six characters"]),
+        ('[database]\nsecret = "my-secret"\n', 4, ["complete ARN", "six characters"]),
         (
             '[database]\nsecret = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:db"\n',
             4,
-            ["the whole ARN", 'or only the name: "db"'],
+            ["complete ARN", 'or just the name "db"'],
         ),
         ('[database]\nca_file = "ca.pem"\n', 4, ["ca.pem, which does not exist"]),
-        ('[database]\nca_file = "quorumshift.toml"\n', 4, ["contains no certificate in PEM"]),
+        ('[database]\nca_file = "quorumshift.toml"\n', 4, ["contains no PEM certificate"]),
         ("[scaling]\nenabled = true\nminimum = 5\n", 5, ["scaling.minimum", "(3)", "5 to 9"]),
         ('[schedule]\ntime_zone = "Mars/Olympus"\n', 4, ["Europe/Berlin", "Mars/Olympus"]),
-        ('[schedule]\nexpression = "rate(1 day)"\n', 4, ["cron(…) with six fields", "moment"]),
+        ('[schedule]\nexpression = "rate(1 day)"\n', 4, ["six-field cron(…)", "as soon as"]),
         ('[schedule]\nexpression = "cron(0 4 1 * * *)"\n', 4, ["schedule.expression must", "?"]),
         (
             "[raft]\nlock_minutes = 59\n",
             4,
-            ["raft.lock_minutes must be 60 to 2,880, not 59", "too early to protect the votes"],
+            ["raft.lock_minutes must be 60 to 2,880, not 59", "leave the voters unprotected"],
         ),
         ("[alarms]\nperiod_seconds = 90\n", 4, ["multiple of 60"]),
-        ('[[checks]]\nname = "a"\n', 3, ["checks[1] must have one of path, function and holds"]),
-        (CHECK + 'function = "f"\n', 3, ["checks[1] must have one of path, function and holds"]),
-        ('[[checks]]\nname = "a"\nfunction = "f"\nstatus = 204\n', 6, ["status needs path"]),
-        ('[raft]\nwithout = ["learners"]\n', 4, ['raft.without needs raft.dialect = "http"']),
-        ('[raft]\ndialect = "http"\nwithout = ["removal"]\n', 5, ["old votes would stay for ever"]),
-        ('[raft]\ndialect = "http"\nwithout = ["learners"]\n', 5, ["least 4 voters", "not 3"]),
-        ('[raft]\ndialect = "http"\nmax_learners = 2\n', 5, ["raft.max_learners needs raft.dia"]),
-        ('[raft]\ndialect = "http"\ngrpc = true\n', 5, ['raft.grpc needs raft.dialect = "etcd"']),
+        (
+            '[[checks]]\nname = "a"\n',
+            3,
+            ["checks[1] must set exactly one of `path`, `function` or `holds`"],
+        ),
+        (
+            CHECK + 'function = "f"\n',
+            3,
+            ["checks[1] must set exactly one of `path`, `function` or `holds`"],
+        ),
+        ('[[checks]]\nname = "a"\nfunction = "f"\nstatus = 204\n', 6, ["status requires `path`"]),
+        ('[raft]\nwithout = ["learners"]\n', 4, ['raft.without requires raft.dialect = "http"']),
+        (
+            '[raft]\ndialect = "http"\nwithout = ["removal"]\n',
+            5,
+            ["learners or transfer", "old nodes would remain voters"],
+        ),
+        ('[raft]\ndialect = "http"\nwithout = ["learners"]\n', 5, ["least 4 voters", "got 3"]),
+        (
+            '[raft]\ndialect = "http"\nmax_learners = 2\n',
+            5,
+            ["raft.max_learners requires raft.dia"],
+        ),
+        (
+            '[raft]\ndialect = "http"\ngrpc = true\n',
+            5,
+            ['raft.grpc requires raft.dialect = "etcd"'],
+        ),
         (
             COMPARED.replace("1", "FILL(green.u, 0)") + 'metrics = {t = "A B Sum", u = "C D Sum"}',
             5,
-            ["may use FILL only with metrics of one namespace"],
+            ["can use FILL only if all its metrics are in the same namespace"],
         ),
         (
             "[deployment]\ndeadline_minutes = 20\n" + COMPARED + 'metrics.t = "A B Sum"',
             4,
-            ["more than 24, not 20", "metrics"],
+            ["more than 24, not 20", "Metric checks"],
         ),
-        (COMPARED, 5, ["checks[1].holds uses t; add metrics.t"]),
-        (COMPARED.replace("< 1", "<"), 5, ["checks[1].holds cannot be read: "]),
-        (COMPARED + 'metrics.t = "A B Mean"', 6, ["metrics.t cannot be read: Mean is no"]),
-        (CHECK + 'metrics.t = "A B Sum"', 6, ["checks[1].metrics.t is not used in holds"]),
-        (CHECK.replace("/cart", "/cart" * 300), 3, ["1,300 characters in all, not 1,508"]),
+        (COMPARED, 5, ["checks[1].holds refers to the undefined metric t. Add metrics.t"]),
+        (COMPARED.replace("< 1", "<"), 5, ["checks[1].holds is invalid: "]),
+        (COMPARED + 'metrics.t = "A B Mean"', 6, ["metrics.t is invalid: Mean is no"]),
+        (
+            CHECK + 'metrics.t = "A B Sum"',
+            6,
+            ["checks[1].metrics.t is not used in the `holds` condition"],
+        ),
+        (CHECK.replace("/cart", "/cart" * 300), 3, ["1,300 characters (found 1,508)"]),
         (CHECK + "status = 99\n", 6, ["must be 0, or 100 to 599, not 99"]),
-        (CHECK + CHECK, 7, ["checks[2].name must differ", '"cart"']),
-        (CHECK + "seconds = 51\n" + TRIED, 7, ["checks[2].seconds must be at most 60", "not 61"]),
-        ("".join(CHECK.replace("cart", each) for each in "abcdef"), 18, ["5 times, not 6"]),
-        ("[deployment]\ntermination_wait_minutes = 200\n", 3, ["than 209, not 180", "for 200 ("]),
+        (CHECK + CHECK, 7, ["checks[2].name must be unique", '"cart"']),
+        (
+            CHECK + "seconds = 51\n" + TRIED,
+            7,
+            ["checks[2].seconds", "to 61 seconds", "limit is 60"],
+        ),
+        (
+            "".join(CHECK.replace("cart", each) for each in "abcdef"),
+            18,
+            ["at most 5 entries, but has 6"],
+        ),
+        (
+            "[deployment]\ntermination_wait_minutes = 200\n",
+            3,
+            ["than 209, not 180", "for 200 minutes ("],
+        ),
         (
             '[deployment]\nengine = "ecs"\nconfig = "linear:10%/20m"\n',
             3,
@@ -259,9 +309,9 @@ def test_keys_inside_multi_line_strings_are_not_taken_for_keys(write: Any) -> No
 @pytest.mark.parametrize(
     ("overrides", "says"),
     [
-        ({"service.desired_count": 4}, "service.desired_count, given as an option, must be 3, 5"),
-        ({"service.count": 4}, "service.count, given as an option, is not known"),
-        ({"servce.port": 4}, "servce, given as an option, is not known"),
+        ({"service.desired_count": 4}, "service.desired_count (set by an option) must be 3, 5"),
+        ({"service.count": 4}, "service.count (set by an option) is not a known key"),
+        ({"servce.port": 4}, "servce (set by an option) is not a known table"),
     ],
 )
 def test_a_bad_override_is_not_blamed_on_the_file(

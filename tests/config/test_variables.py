@@ -15,7 +15,7 @@ from tests.config.files import SMALLEST, refusal
 def test_a_password_in_a_url_is_refused_and_not_repeated(write: Any, value: str) -> None:
     text = f'{SMALLEST}[service.environment]\nDATABASE_URL = "{value}"\n'
     message = refusal(write(text))
-    assert "service.environment.DATABASE_URL contains a password in its URL" in message
+    assert "service.environment.DATABASE_URL contains a URL with a password" in message
     assert "hush" not in message
 
 
@@ -30,7 +30,7 @@ def test_secrets_are_refused_among_plain_variables(write: Any, name: str) -> Non
 
 def test_a_variable_is_plain_or_secret_not_both(write: Any) -> None:
     path = write(SMALLEST + 'environment = { A = "" }\nsecrets = { A = "a-secret" }\n')
-    assert "in [service.secrets] too" in refusal(path)
+    assert "also set in [service.secrets]" in refusal(path)
 
 
 def test_a_variable_that_only_looks_like_a_secret_can_be_named(write) -> None:

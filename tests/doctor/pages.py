@@ -23,7 +23,7 @@ Case = tuple[Expected, Account]
 
 SINGLE = [one.name for one in fields(Account) if isinstance(getattr(fit(), one.name), Fact)]
 MAPS = [one.name for one in fields(Account) if isinstance(getattr(fit(), one.name), dict)]
-DENIED: Fact[Any] = Fact(unknown="not allowed: the permission x:Y is missing")
+DENIED: Fact[Any] = Fact(unknown="not allowed: missing IAM permission x:Y")
 
 
 def changed(names: set[str], to: Fact[Any]) -> Account:

@@ -107,12 +107,12 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "an internet gateway alone": (
         routed(gateway="igw-1"),
         {"network/way out of tasks", "network/way out of functions"},
-        "public address",
+        "public IP address",
     ),
     "peers are shut out": (
         guarded("sg-task", inbound=tuple(FREE_TASKS)),
         {"network/tasks ↔ tasks"},
-        "2379 not into sg-task; 2380 not into sg-task",
+        "2379 blocked inbound on sg-task; 2380 blocked inbound on sg-task",
     ),
     "the health check is shut out": (
         guarded("sg-task", inbound=tuple(FREE_BALANCER)),
@@ -122,7 +122,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "nothing leaves the load balancer": (
         guarded("sg-lb", outbound=()),
         {"network/load balancer → tasks"},
-        "not out of sg-lb",
+        "blocked outbound on sg-lb",
     ),
     "the test listener is shut": (
         guarded("sg-lb", inbound=(SecurityGroupRule("tcp", 80, 80, cidrs=("0.0.0.0/0",)),)),
@@ -132,7 +132,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "no service": (
         {"service": Fact(), "definition": Fact(unknown="because nothing serves")},
         {"service/service"},
-        "no active service app",
+        "service app is missing or inactive",
     ),
     "no cluster": ({"cluster": Fact()}, {"service/cluster"}, "[names]"),
     "the rolling controller": (
@@ -165,7 +165,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "a provider the cluster lacks": (
         task_set(providers={"mine": 1}),
         {"service/capacity providers"},
-        "has no mine",
+        "mine is not associated",
     ),
     "an old platform": (task_set(platform="1.3.0"), {"service/platform version"}, "1.4.0"),
     "another family": (
@@ -173,21 +173,21 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         {"service/task definition"},
         "names.family",
     ),
-    "another container": (container(name="web"), {"service/container"}, "it has web"),
+    "another container": (container(name="web"), {"service/container"}, "contains web"),
     "a port is missing": (
         container(ports=frozenset({8080, 3001, 2379})),
         {"service/ports"},
-        "not 2380",
+        "missing 2380",
     ),
     "a short stop timeout": (
         container(stop_timeout=5),
         {"service/stop timeout"},
-        "5 s; a leader needs 30 s",
+        "5 s (a leader needs 30 s",
     ),
     "two voters in one zone": (
         {"observation": Fact(ClusterState(spread("zone-0", "zone-0", "zone-1"), stopped=False))},
         {"voters/zones"},
-        "the loss of zone-0 would cost the quorum",
+        "an outage in zone-0 would break the quorum",
     ),
     "votes that ECS cannot move to another zone": (
         service(rebalancing="DISABLED"),
@@ -217,7 +217,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "no load balancer": (
         {"balancer": Fact(), "listeners": Fact(unknown="because …")},
         {"traffic/load balancer"},
-        "there is no app",
+        "app not found",
     ),
     "a network load balancer": (
         {"balancer": Fact(replace(BALANCER, kind="network"))},
@@ -242,7 +242,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "a rule beside the default action": (
         listener(0, ruled=frozenset({GREEN, "arn:targetgroup/other/9"})),
         {"traffic/production listener"},
-        "one of its rules forwards to app-green",
+        "a listener rule forwards to app-green",
     ),
     "a subnet of IPv6 alone": (
         {"subnets": Fact(ipv6_alone("s-2"))},
@@ -252,9 +252,9 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "a production listener on the empty group": (
         listener(0, weights={BLUE: 0, GREEN: 100}),
         {"traffic/production listener"},
-        "app-green has no healthy target, so requests are answered with 503",
+        "app-green has no healthy targets, so requests fail with HTTP 503",
     ),
-    "a sticky listener": (listener(0, sticky=True), {"traffic/production listener"}, "sticky"),
+    "a sticky listener": (listener(0, sticky=True), {"traffic/production listener"}, "stickiness"),
     "no test listener": (
         {"listeners": Fact(LISTENERS[:1])},
         {"traffic/test listener", "deployment/listeners of the group"},
@@ -264,12 +264,12 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "another health check": (
         balanced(1, health_path="/"),
         {"traffic/health check of app-green"},
-        "/health on 3001",
+        "/health on port 3001",
     ),
     "another health port": (
         balanced(0, health_port="traffic-port"),
         {"traffic/health check of app-blue"},
-        "/health on 8080",
+        "/health on port 8080",
     ),
     "a long delay": (balanced(0, delay=300), {"traffic/deregistration delay of app-blue"}, "300 s"),
     "an ill target": (
@@ -302,13 +302,17 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         {"deployment/auto rollback"},
         "DEPLOYMENT_STOP_ON_ALARM",
     ),
-    "no alarms": (group(alarms=()), {"deployment/alarms"}, "no alarm watches"),
+    "no alarms": (group(alarms=()), {"deployment/alarms"}, "no alarms are configured"),
     "alarms that are switched off": (
         group(alarms_off=True),
         {"deployment/alarms"},
-        "switched off for deployments, so they stop nothing",
+        "disabled for deployments and can't trigger a rollback",
     ),
-    "an alarm that is gone": ({"alarms": Fact({"ill": "OK"})}, {"deployment/alarms"}, "no slow"),
+    "an alarm that is gone": (
+        {"alarms": Fact({"ill": "OK"})},
+        {"deployment/alarms"},
+        "not found: slow",
+    ),
     "an alarm that rings": (
         {"alarms": Fact({"slow": "ALARM", "ill": "OK"})},
         {"deployment/alarms"},
@@ -317,7 +321,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "a hook is gone": (
         function("app-after-install", Fact()),
         {"deployment/functions of the hooks"},
-        "no app-after-install",
+        "not found: app-after-install",
     ),
     "a function that failed": (
         function("app-register-task-definition", Fact(Function("Failed", "arn:f", None))),
@@ -327,7 +331,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "no state machine": (
         {"machines": {**fit().machines, "app-handover": Fact()}},
         {"deployment/state machine app-handover"},
-        "does not exist",
+        "not found",
     ),
     "a role nobody takes": (
         role("execution", trusts=frozenset()),
@@ -342,7 +346,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "the task role is gone": (
         {"roles": {**fit().roles, "task": Fact()}},
         {"roles/task role"},
-        "does not exist",
+        "not found",
     ),
     "a role may not be passed": (
         {"denied": {**fit().denied, "register": Fact(("iam:PassRole on role/t is denied",))}},
@@ -370,7 +374,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "a live image by a tag of another repository": (
         container(image="ghcr.io/owner/app:v1"),
         {"images/image is allowed"},
-        "names the image with its digest",
+        "pins the image by digest",
     ),
     "a live image without a tag": (
         container(image="nginx"),
@@ -385,7 +389,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "no secret": (
         {"secrets": {"app/token": Fact(True), "app/database": Fact()}},
         {"secrets/app/database"},
-        "create it",
+        "create the secret",
     ),
     "a dying secret": (
         {"secrets": {"app/token": Fact(False), "app/database": Fact(True)}},
@@ -407,7 +411,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "no room for anybody else": (
         {"unreserved": Fact(99)},
         {"limits/concurrent executions"},
-        "the functions have reserved 13",
+        "the Lambda functions have reserved 13",
     ),
     "few vCPUs": ({"quota": {"FARGATE": Fact(1.0)}}, {"limits/vCPUs of FARGATE"}, "needs 1.5"),
     "a silent node": (

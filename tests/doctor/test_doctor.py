@@ -177,7 +177,9 @@ def test_while_a_deployment_moves_votes_and_traffic_what_is_passing_is_no_fault(
 def test_one_task_more_while_a_node_is_replaced_is_no_fault() -> None:
     replacing = fit(**service(desired=4, desired_later=3))
     assert not of(CheckState.FAIL, replacing)
-    assert "3 again when a node has been replaced" in found(replacing)["service/desired count"].seen
+    assert (
+        "returns to 3 after the node replacement" in found(replacing)["service/desired count"].seen
+    )
 
 
 def test_a_service_of_codedeploys_is_led_to_ecs() -> None:
@@ -192,7 +194,7 @@ def test_a_service_of_codedeploys_is_led_to_ecs() -> None:
     assert "set deployment.moved_from_codedeploy = true" in wrong.fix
     assert of(CheckState.FAIL, facts, moved) == {}
     right = found(facts, moved)["service/controller"]
-    assert "deploy the stack app-deployment, then `quorumshift deploy`" in right.seen
+    assert "deploy the app-deployment stack, then run `quorumshift deploy`" in right.seen
 
 
 def test_a_service_moves_to_ecs_only_if_a_listener_names_each_target_group() -> None:
@@ -206,7 +208,7 @@ def test_a_service_moves_to_ecs_only_if_a_listener_names_each_target_group() -> 
         return found(fit(listeners=Fact(both)), moved)[name]
 
     assert (says(green.arn).state, says(blue.arn).state) == (CheckState.OK, CheckState.FAIL)
-    assert says(blue.arn).seen == f"neither listener names {green.name}"
+    assert says(blue.arn).seen == f"{green.name} isn't attached to either listener"
     for unknown in ("listeners", "targets"):
         facts = fit(**{unknown: Fact(unknown="you may not look")})
         assert found(facts, moved)[name].state is CheckState.SKIP
@@ -222,8 +224,16 @@ def test_endpoints_stand_in_for_a_way_out() -> None:
 @pytest.mark.parametrize(
     ("endpoint", "seen", "fix"),
     [
-        (Endpoint(private_dns=False), "ecs has no private DNS", "enable it, once the"),
-        (Endpoint(groups=frozenset({"sg-fn"})), "sg-fn does not admit 10.", "443 into sg-fn from"),
+        (
+            Endpoint(private_dns=False),
+            "private DNS is disabled on the VPC endpoint for ecs",
+            "enable private DNS once the",
+        ),
+        (
+            Endpoint(groups=frozenset({"sg-fn"})),
+            "sg-fn blocks traffic from 10.",
+            "inbound TCP 443 on sg-fn from",
+        ),
     ],
 )
 def test_an_endpoint_needs_its_name_and_an_open_port(endpoint, seen, fix) -> None:
@@ -244,14 +254,14 @@ def test_a_function_that_a_check_names_must_be_there_and_be_reached() -> None:
         facts = fit(own_functions={"orders-smoke": function})
         assert found(facts, expected)[name].state is state
     bad = of(CheckState.FAIL, fit(**PRIVATE), expected)
-    assert "no endpoint for lambda" in bad["network/way out of functions"].seen
+    assert "no VPC endpoint for lambda" in bad["network/way out of functions"].seen
 
 
 def test_the_bootstrap_needs_a_way_to_its_table() -> None:
     raft = replace(EXPECTED.raft, bootstrap_port=2381)
     expected = replace(EXPECTED, configuration=replace(EXPECTED.configuration, raft=raft))
     bad = of(CheckState.FAIL, fit(**PRIVATE), expected)
-    assert "no endpoint for dynamodb" in bad["network/way out of functions"].seen
+    assert "no VPC endpoint for dynamodb" in bad["network/way out of functions"].seen
 
 
 def test_who_nobody_knows_is_asked_nothing() -> None:
@@ -330,7 +340,7 @@ def test_a_quorum_of_the_voters_runs_on_demand(base: int, state: CheckState) -> 
 def test_without_locks_between_deployments_ecs_must_not_rebalance() -> None:
     expected = expecting(raft=replace(EXPECTED.raft, reconcile=False))
     check = found(fit(), expected)["voters/rebalancing"]
-    assert (check.state, "would end voters" in check.fix) == (CheckState.FAIL, True)
+    assert (check.state, "rebalancing could stop them" in check.fix) == (CheckState.FAIL, True)
 
 
 def test_a_service_without_automatic_scaling_keeps_its_tasks() -> None:

@@ -229,7 +229,7 @@ def test_subnets_that_have_a_way_out_come_before_endpoints(team):
     team.lose_nat()
     found = team.doctor()[WAY_OUT]
     assert found["commands"] == []
-    team.set("adopt", found["fix"].partition("set adopt.")[2])
+    team.set("adopt", found["fix"].partition("by setting adopt.")[2])
     assert team.doctor()[WAY_OUT]["state"] == "ok"
 
 
@@ -237,7 +237,7 @@ def test_an_endpoint_with_a_policy_is_named(team):
     only = {"Effect": "Allow", "Principal": "*", "Action": "dynamodb:Query", "Resource": "*"}
     policy = json.dumps({"Statement": [only]})
     team.add_endpoint("dynamodb", RouteTableIds=[team.table], PolicyDocument=policy)
-    assert "the endpoint for dynamodb has a policy" in team.doctor()[WAY_OUT]["seen"]
+    assert "VPC endpoint for dynamodb has a restrictive policy" in team.doctor()[WAY_OUT]["seen"]
 
 
 def test_the_key_of_a_secret_must_let_the_accounts_roles_decrypt(team):
@@ -257,7 +257,7 @@ def test_the_key_of_a_secret_must_let_the_accounts_roles_decrypt(team):
     ]
     team.world.client("secretsmanager").create_secret(Name=name, SecretString="{}", KmsKeyId=key)
     with mock.patch("moto.kms.responses.KmsResponse._validate_key_policy"):
-        assert "does not let the account's roles" in team.doctor()[f"key of {name}"]["seen"]
+        assert "doesn't allow this account's roles" in team.doctor()[f"key of {name}"]["seen"]
         kms.put_key_policy(KeyId=key, PolicyName="default", Policy=policy("123456789012"))
         assert team.doctor()[f"key of {name}"]["state"] == "ok"
         kms.disable_key(KeyId=key.rpartition("/")[2])  # moto takes no ARN here

@@ -214,7 +214,7 @@ def test_a_side_has_the_ipv4_addresses_of_the_subnets_that_are_known() -> None:
 def test_closed_ports_are_told_in_order() -> None:
     tasks, functions = (Side(frozenset({one}), ()) for one in ("sg-task", "sg-fn"))
     found = closed(tasks, functions, (8080, 443), SECURITY_GROUPS)
-    assert found == ["443 not into sg-fn", "8080 not into sg-fn"]
+    assert found == ["443 blocked inbound on sg-fn", "8080 blocked inbound on sg-fn"]
 
 
 def providers() -> dict[str, Case]:

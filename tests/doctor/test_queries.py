@@ -131,9 +131,12 @@ def fail(error: Exception) -> Any:
     [
         (
             access_denied("ecs:DescribeServices"),
-            "not allowed: the permission ecs:DescribeServices is missing",
+            "not allowed: missing IAM permission ecs:DescribeServices",
         ),
-        (refusal("UnauthorizedOperation", "DescribeSubnets"), "DescribeSubnets is missing"),
+        (
+            refusal("UnauthorizedOperation", "DescribeSubnets"),
+            "missing IAM permission DescribeSubnets",
+        ),
         (Transient("AWS could not serve x: slow down; try again"), "slow down"),
         (botocore.exceptions.NoCredentialsError(), "credentials"),
         (refusal("Unheard", "GetRole"), "GetRole: Unheard: Unheard was said"),
@@ -202,7 +205,7 @@ def test_who_may_look_at_nothing_is_told_each_action_and_gets_no_ng() -> None:
     assert not [check for check in checks if check.state is CheckState.FAIL]
     told = " ".join(check.seen for check in checks if check.state is CheckState.SKIP)
     for action in ("ecs:DescribeServices", "elbv2:DescribeLoadBalancers", "ssm:GetParameter"):
-        assert f"{action} is missing" in told
+        assert f"missing IAM permission {action}" in told
 
 
 def test_a_function_that_was_reached_and_failed_is_told_from_one_that_was_not() -> None:
@@ -210,7 +213,7 @@ def test_a_function_that_was_reached_and_failed_is_told_from_one_that_was_not() 
     refused.__cause__ = access_denied("lambda:InvokeFunction")
     for error, unknown, failure in (
         (ObservationFailed("it failed: Timeout"), "", "it failed: Timeout"),
-        (refused, "not allowed: the permission lambda:InvokeFunction is missing", None),
+        (refused, "not allowed: missing IAM permission lambda:InvokeFunction", None),
     ):
         aws = account(answering(), observe=Watching(error))
         assert (aws[read_observation], aws[read_failure]) == (Fact(unknown=unknown), Fact(failure))
@@ -358,7 +361,7 @@ def test_on_a_shared_listener_the_rule_of_our_groups_is_read() -> None:
         ({}, ""),
         ({"State": "Inactive"}, ""),
         ({"State": "Pending", "StateReason": "creating"}, "Pending creating"),
-        ({"State": "Active", "LastUpdateStatus": "Failed"}, "its update failed: no reason given"),
+        ({"State": "Active", "LastUpdateStatus": "Failed"}, "last update failed: no reason given"),
     ],
 )
 def test_a_function_that_cannot_be_called_says_why(state: dict[str, str], problem: str) -> None:
@@ -670,5 +673,5 @@ def test_both_roles_are_asked_for_all_that_ecs_does_with_them(
     }
     checks = {one.name: one for one in judged("roles", expected, facts).checks}
     assert checks["hook role"].state is CheckState.FAIL
-    assert checks["hook role"].seen == "calls, assumed by lambda.amazonaws.com"
+    assert checks["hook role"].seen == "calls trusts lambda.amazonaws.com"
     assert checks["hook role may call the hooks"].state is CheckState.OK

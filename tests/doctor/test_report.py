@@ -54,7 +54,7 @@ def test_groups_that_say_the_same_share_their_lines() -> None:
     groups = (TREE[0], *(Group(name, skipped) for name in ("network", "service", "voters")))
     assert as_text(groups).splitlines()[2:] == [
         "SKIP network, service, voters",
-        "  SKIP all of it: because there is no service",
+        "  SKIP all checks: because there is no service",
         "1 OK, 3 SKIP, 0 FAIL",
     ]
 

@@ -51,15 +51,15 @@ def test_the_hooks_can_fit_into_cloudformations_33_hours(ruled):
     ("keys", "says"),
     [
         ({"environment.vpc_range": "10.0.0.1/16"}, "has host bits set"),
-        ({"environment.vpc_range": "10.300.0.0/16"}, "must be a range such as"),
-        ({"environment.vpc_range": "10.0.0.0/25"}, "an IPv4 range of /16 to /24"),
+        ({"environment.vpc_range": "10.300.0.0/16"}, "must be a CIDR block such as"),
+        ({"environment.vpc_range": "10.0.0.0/25"}, "an IPv4 CIDR block between /16 and /24"),
         ({**ADOPTS_EVERYTHING, "environment.vpc_range": "10.1.0.0/16"}, "no effect with adopt.vpc"),
         ({"environment.permissions_boundary": "arn:aws:iam::1:policy/p"}, "name of an IAM policy"),
-        ({"deployment.hook_minutes": 580}, "only for a service that the stacks create"),
-        ({**MOVED, "deployment.hook_minutes": 580}, "only for a service that the stacks create"),
+        ({"deployment.hook_minutes": 580}, "only to a service that quorumshift creates"),
+        ({**MOVED, "deployment.hook_minutes": 580}, "only to a service that quorumshift creates"),
         (
             {**BY_ECS, "deployment.hook_minutes": 120, "deployment.termination_wait_minutes": 61},
-            "must be up to 60 ",
+            "must be at most 60 ",
         ),
     ],
 )

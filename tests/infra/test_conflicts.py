@@ -26,7 +26,7 @@ def refusal(tmp_path: Path, one: dict[str, Any], other: dict[str, Any]) -> str:
         refuse_conflicts(described)
     message = str(caught.value)
     assert message.startswith(f"{tmp_path / '1.toml'}: ")
-    assert f"as in {tmp_path / '0.toml'};" in message
+    assert f"is also used in {tmp_path / '0.toml'}. " in message
     return message
 
 
@@ -41,18 +41,18 @@ def test_the_example_services_fit_into_one_account() -> None:
 @pytest.mark.parametrize(
     ("overrides", "says"),
     [
-        ({"service.name": "same"}, 'service.name is "same"'),
-        ({"names.family": "same"}, 'names.family is "same"'),
-        ({"names.application": "same"}, 'names.application is "same"'),
-        ({"names.topic": "same"}, 'names.topic is "same"'),
+        ({"service.name": "same"}, 'service.name "same"'),
+        ({"names.family": "same"}, 'names.family "same"'),
+        ({"names.application": "same"}, 'names.application "same"'),
+        ({"names.topic": "same"}, 'names.topic "same"'),
         ({"names.cluster": "same"}, "or set adopt.cluster = true"),
-        ({"names.service": "same"}, 'names.service is "same"'),
+        ({"names.service": "same"}, 'names.service "same"'),
         (
             adopted({**VPC, **BALANCER}) | {"discovery.cloud_map": "shop.internal"},
-            'discovery.cloud_map is "shop.internal in vpc-',
+            'discovery.cloud_map "shop.internal in vpc-',
         ),
-        (adopted({**VPC, **BALANCER}), "give one of them another port"),
-        (adopted({**VPC, **BALANCER, **GROUPS}), "each service needs two target groups of its own"),
+        (adopted({**VPC, **BALANCER}), "Change the port in one of the files"),
+        (adopted({**VPC, **BALANCER, **GROUPS}), "Each service needs its own two target groups"),
     ],
 )
 def test_two_services_cannot_share_a_resource(
@@ -68,12 +68,12 @@ def test_two_services_cannot_share_a_listener(tmp_path: Path) -> None:
         "load_balancer.listener_port": 1,
         "load_balancer.test_listener_port": 2,
     }
-    assert "each service needs two listeners of its own" in refusal(tmp_path, one, other)
+    assert "Each service needs its own two listeners" in refusal(tmp_path, one, other)
 
 
 def test_with_rules_two_services_can_share_a_listener(tmp_path: Path) -> None:
     by_ecs = {"deployment.engine": "ecs", **adopted({**VPC, **BALANCER, **LISTENERS})}
-    assert "another load_balancer.rule_priority" in refusal(tmp_path, by_ecs, by_ecs)
+    assert "Change load_balancer.rule_priority" in refusal(tmp_path, by_ecs, by_ecs)
     path = tmp_path / "quorumshift.toml"
     path.write_text(f'[service]\nname = "another"\n{IN_THE_CLEAR}')
     second = {**by_ecs, "load_balancer.rule_priority": 2, "names.cluster": "another"}
@@ -93,7 +93,7 @@ def test_the_app_refuses_with_one_message_before_anything_is_built(
     with pytest.raises(SystemExit) as ended:
         main(["--config", str(ETCD), "--config", str(ETCD), "--output", str(tmp_path / "out")])
     assert ended.value.code == 2
-    assert "service.name is" in capsys.readouterr().err
+    assert 'service.name "' in capsys.readouterr().err
     assert not (tmp_path / "out").exists()
 
 

@@ -59,7 +59,7 @@ def test_the_tags_of_a_teams_app_take_the_place_of_ours(tmp_path, only_on_resour
 
 @pytest.mark.parametrize(
     ("keys", "says"),
-    [(["Team", "team"], "has Team and team"), ([f"t{n}" for n in range(49)], "51 tags")],
+    [(["Team", "team"], "both Team and team"), ([f"t{n}" for n in range(49)], "51 tags")],
 )
 def test_tags_that_aws_would_refuse_are_refused_in_the_file(keys, says):
     load(ROLLING, {"environment.tags": dict.fromkeys(keys[1:], "any")})

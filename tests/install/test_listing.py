@@ -67,7 +67,7 @@ def test_list_status_and_the_newest_message_agree_on_an_outage(tmp_path):
         (row,) = rows(at)
         status = at.json(0, "status")
         assert (row.quorum, status["quorum"], row.reported) == (False, False, ("outage",))
-        assert f"it has no quorum. Next: {status['next']}" in at.message("")
+        assert f"it has lost its quorum. Next: {status['next']}" in at.message("")
         at.world.watcher.wrong.clear()
 
 
@@ -77,7 +77,10 @@ def test_a_deleted_table_is_named_unless_the_guard_is_older(tmp_path):
             side_effect=refusal("ResourceNotFoundException")
         )
         old, new = rows(at, InstalledGuard("sample", at.world.settings.environment(), "0.4.0"))
-        assert (old.trouble, new.trouble.startswith("The guard's table is gone")) == ("", True)
+        assert (old.trouble, new.trouble.startswith("The guard's DynamoDB table is missing")) == (
+            "",
+            True,
+        )
 
 
 def test_a_lost_quorum_an_unlock_and_a_broken_guard_are_shown(tmp_path):
@@ -88,7 +91,7 @@ def test_a_lost_quorum_an_unlock_and_a_broken_guard_are_shown(tmp_path):
         at.run(0, "unlock node-1 --yes")
         own, broken = rows(at, InstalledGuard("broken", {}))
         assert (own.quorum, own.phase, own.trouble) == (False, "unlocked", "")
-        assert "its functions do not exist" in broken.trouble
+        assert "Lambda functions were not found" in broken.trouble
         at.world.watcher.wrong.clear()
 
 

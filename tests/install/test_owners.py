@@ -57,7 +57,9 @@ def service(verb="status", **options):
 def test_init_gives_the_same_services_of_another_cluster_a_guard_of_their_own(account, prod, other):
     account.draft(prod)
     account.guard(prod)
-    assert "because main/db-1,db-2,db-3 has a guard db" in account.draft(other, "staging")
+    assert "because main/db-1,db-2,db-3 already has a guard named db" in account.draft(
+        other, "staging"
+    )
     assert (load(other).names.root, load(other).names.store) == ("staging-db", "staging-db")
     assert install(account, other)[0] == SYNTHESIZES
 
@@ -71,7 +73,7 @@ def test_no_command_touches_the_guard_of_another_cluster(account, prod, other, l
     account.draft(prod)
     account.guard(prod, stored=stored)
     code, _, said = run(account, other, *line.split())
-    assert (code, "the guard db is that of main/db-1,db-2,db-3, and this" in said) == (2, True)
+    assert (code, "guard db already protects main/db-1,db-2,db-3, but this" in said) == (2, True)
 
 
 def test_a_guard_moves_once_its_services_are_gone(account, prod, other):
@@ -87,7 +89,7 @@ def test_no_service_gets_two_guards(account, prod, other):
     account.draft(prod)
     account.guard(prod)
     code, said = install(account, other)
-    assert (code, "The guard db has main/db-1,db-2,db-3 already" in said) == (4, True)
+    assert (code, "Guard db already protects main/db-1,db-2,db-3" in said) == (4, True)
 
 
 def test_no_two_guards_share_a_table_and_the_advice_parts_them(account, prod, other):
@@ -95,7 +97,10 @@ def test_no_two_guards_share_a_table_and_the_advice_parts_them(account, prod, ot
     account.guard(prod)
     account.draft(other, "staging", key=("by_guard = true", "by_guard = false"))
     code, said = install(account, other)
-    assert (code, "named after db-1. Set names.by_guard = true." in said) == (4, True)
+    assert (
+        code,
+        "name db-1 for its DynamoDB table and log group. Set names.by_guard = true." in said,
+    ) == (4, True)
     other.write_text(other.read_text().replace("by_guard = false", "by_guard = true"))
     assert install(account, other)[0] == SYNTHESIZES
 
@@ -105,7 +110,10 @@ def test_an_installed_guard_keeps_its_names(account, prod, other):
     account.draft(prod, key=AS_BEFORE)
     account.guard(prod, stored=False)
     code, said = install(account, other)
-    assert (code, "would lose its records; set it to false" in said) == (4, True)
+    assert (code, "would lose the guard's stored records. Set it back to false" in said) == (
+        4,
+        True,
+    )
     account.draft(again := other.with_name("again.toml"))
     assert install(account, again)[0] == SYNTHESIZES
 
@@ -118,7 +126,7 @@ def test_an_installed_guard_keeps_its_dashboard_and_its_role(account, prod, othe
     account.guard(installed)
     assert service(guard="db").names.by_region is by_region
     code, said = install(account, changed)
-    assert (code, f"other names; set it to {str(by_region).lower()}" in said) == (4, True)
+    assert (code, f"Actions role. Set it back to {str(by_region).lower()}" in said) == (4, True)
     account.draft(again := other.with_name("again.toml"))
     assert install(account, again)[0] == SYNTHESIZES
 
@@ -139,7 +147,7 @@ def test_a_stack_of_the_teams_own_app_is_left_to_it(account, prod, command, ther
     account.draft(prod)
     account.guard(prod, place="Orders/")
     code, _, said = run(account, prod, command, "--yes")
-    assert (code, f"a CDK app of your own; run `cdk {there}` there" in said) == (2, True)
+    assert (code, f"your own CDK app. Run `cdk {there}` in that app" in said) == (2, True)
 
 
 def test_a_command_acts_on_what_is_installed_and_says_that_the_file_differs(
@@ -170,15 +178,17 @@ def test_uninstall_goes_on_with_the_policy_of_an_earlier_release(account, prod):
     account.guard(prod)
     answers = account._answers()
     account._answers = lambda: {k: one for k, one in answers.items() if k != "get_template"}
-    assert "It is not known whose the stack" in run(account, prod, "uninstall", "--dry-run")[2]
+    assert (
+        "Could not determine which tool manages" in run(account, prod, "uninstall", "--dry-run")[2]
+    )
 
 
 def test_a_guard_is_named_without_a_file(account, prod):
     account.draft(prod, key=APPROVES)
-    with pytest.raises(InvalidRequest, match="there is no guard 'db' in us-east-1"):
+    with pytest.raises(InvalidRequest, match="no guard named 'db' in us-east-1"):
         service(guard="db")
     account.guard(prod, stored=False)
-    with pytest.raises(InvalidRequest, match="give its file with --config"):
+    with pytest.raises(InvalidRequest, match="Pass the configuration file with --config"):
         service(guard="db")
     account.guard(prod)
     assert service(guard="db").configuration == load(prod)
@@ -205,7 +215,7 @@ def test_a_risk_of_the_cluster_is_shown_and_refuses_nothing(account, prod, name)
     RISKS[name](account)
     account.draft(prod)
     code, said = install(account, prod)
-    assert (code, f"risks of the cluster: {name}. Mend them afterwards" in said) == (
+    assert (code, f"don't block installation: {name}. Fix them once" in said) == (
         SYNTHESIZES,
         True,
     )
@@ -215,7 +225,7 @@ def test_what_the_guard_needs_refuses_unless_it_is_skipped(account, prod):
     account.draft(prod)
     account.app_of("db-2")["portMappings"] = [{"containerPort": 4180}]
     code, said = install(account, prod)
-    assert (code, said.endswith("If doctor is wrong, add --skip-check server")) == (4, True)
+    assert (code, said.endswith("incorrect result, add --skip-check server")) == (4, True)
     assert install(account, prod, "--skip-check", "zones")[0] == 4
     assert install(account, prod, "--skip-check", "server")[0] == SYNTHESIZES
 
@@ -223,7 +233,7 @@ def test_what_the_guard_needs_refuses_unless_it_is_skipped(account, prod):
 def test_it_says_when_nobody_would_get_the_messages(account, prod, other):
     account.draft(prod)
     account.draft(other, key=("# email =", "email ="))
-    assert ["nobody would get" in install(account, one)[1] for one in (prod, other)] == [
+    assert ["No one will receive" in install(account, one)[1] for one in (prod, other)] == [
         True,
         False,
     ]

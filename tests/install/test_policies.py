@@ -237,15 +237,15 @@ def test_the_command_looks_up_the_logs_and_families_of_the_tasks(tmp_path):
     assert allows(policy, "logs:GetLogEvents", stream)
     assert allows(policy, "ecs:RegisterTaskDefinition", "task-definition/db-3:*")
     account.gone.add("main")
-    assert "does not name the tasks' logs" in run(account, file, "policy", "on-call")[2]
+    assert "Could not look up the log groups" in run(account, file, "policy", "on-call")[2]
 
 
 def test_the_command_says_how_to_attach_a_large_policy(tmp_path):
     account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
     account.draft(file)
     code, whole, said = run(account, file, "policy", "install")
-    assert (code, "--part 1 to --part 2" in said, "one inline policy" in said) == (0, True, True)
-    assert "does not name an installed guard's key" in said
+    assert (code, "--part 1 to --part 2" in said, "an inline policy" in said) == (0, True, True)
+    assert "Could not look up the installed guard's KMS key" in said
     each = [run(account, file, "policy", "install", "--part", number) for number in "0123"]
     assert [code for code, *_ in each] == [2, 0, 0, 2]
     assert grants(*(json.loads(part) for _, part, _ in each[1:3])) == grants(json.loads(whole))

@@ -87,7 +87,7 @@ def test_the_command_runs_without_posix(tmp_path):
         encoding="cp1252",
     )
     assert re.findall(r"^exit (.*)", ran.stdout, re.M) == ["0", "0", "0", "2"], ran.stderr
-    assert "rehearsals need Linux, and this is Windows" in ran.stderr
+    assert "rehearsals require Linux. On Windows" in ran.stderr
 
 
 @pytest.mark.parametrize(("system", "written"), [("win32", "é ✔".encode()), ("linux", b"\xe9 \\u")])
@@ -106,7 +106,7 @@ def test_a_pipe_takes_every_character(monkeypatch, system, written):
 def test_a_mac_is_told_at_once_that_it_cannot_rehearse(monkeypatch, capsys):
     monkeypatch.setattr(sys, "platform", "darwin")
     assert main(["rehearse", "--nodes", "5"]) == 2
-    assert "need Linux, and this is macOS" in capsys.readouterr().err
+    assert "require Linux. On macOS" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

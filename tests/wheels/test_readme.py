@@ -47,7 +47,7 @@ def test_from_an_empty_folder_to_the_templates(from_git: Installed) -> None:
 
     ran = here.run(*rehearse, *IN_LESS_TIME)
     assert ran.stdout, ran.stderr[-4000:]
-    assert f"provisioning {make[1]} from its templates" in ran.stderr
+    assert f"creating the CloudFormation stacks for {make[1]}" in ran.stderr
     result = json.loads(ran.stdout)
     ended_as_documented("lost-task", result)
     assert result["standIn"] is False
@@ -84,7 +84,7 @@ def test_the_install_line_brings_the_guards_stack_and_no_rehearsal(for_a_guard: 
 def test_synth_reads_every_description_that_it_is_given(whole: Installed) -> None:
     ran = whole.run("synth", "--config", str(ROOT / "quorumshift.toml"), "--config", "none.toml")
     assert ran.returncode == 2
-    assert ran.stderr.startswith("none.toml: there is no such file")
+    assert ran.stderr.startswith("none.toml: no such file")
 
 
 def test_the_three_wheels_bring_the_rehearsal(whole: Installed) -> None:

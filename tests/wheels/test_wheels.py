@@ -70,7 +70,7 @@ def test_what_is_installed_is_this_checkout(
 def test_without_a_description_it_says_so_in_one_line(alone: Installed, verb: str) -> None:
     ran = alone.run(verb)
     assert ran.returncode == ExitCode.USAGE
-    assert ran.stderr.startswith(f"quorumshift {verb}: quorumshift.toml: there is no such file")
+    assert ran.stderr.startswith(f"quorumshift {verb}: quorumshift.toml: no such file")
     assert ran.stderr.count("\n") == 1
 
 

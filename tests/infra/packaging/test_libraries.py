@@ -112,7 +112,7 @@ def test_files_that_differ_between_machines_are_left_out(checkout: Path, tmp_pat
 
 
 def test_a_uv_that_fails_is_quoted(tmp_path: Path) -> None:
-    with pytest.raises(libraries.CannotBuild, match=r"uv pip install` ended with status 3"):
+    with pytest.raises(libraries.CannotBuild, match=r"uv pip install` exited with status 3"):
         libraries.build(with_uv(tmp_path, 3), tmp_path / "layer")
     assert not (tmp_path / "layer").exists()
 
@@ -122,7 +122,9 @@ def test_without_uv_the_error_says_how_to_get_it(
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
-    with pytest.raises(libraries.CannotBuild, match="`make synth`, which fetches uv, or name"):
+    with pytest.raises(
+        libraries.CannotBuild, match="`make synth`, which downloads uv, or use --libraries"
+    ):
         libraries.build(tmp_path, tmp_path / "layer")
 
 
@@ -132,7 +134,7 @@ def test_a_folder_given_by_hand_must_look_like_a_layer(
     with pytest.raises(SystemExit) as ended:
         main(["--libraries", str(tmp_path)])
     assert ended.value.code == 2
-    assert f"there is no folder {tmp_path / 'python'}" in capsys.readouterr().err
+    assert f"folder {tmp_path / 'python'} does not exist" in capsys.readouterr().err
 
 
 def test_every_locked_package_has_a_wheel_for_lambda() -> None:

@@ -1,0 +1,45 @@
+"""Text output shows a check's title. JSON keeps its name, and ``--skip-check`` accepts both."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorumshift.doctor.checks import Checklist
+from quorumshift.doctor.report import as_json, as_text, troubles
+from quorumshift.doctor.risks import failures
+from quorumshift.doctor.titles import TITLES
+
+
+def results():
+    checks = Checklist("what the nodes tell")
+    checks.fail("way out of functions (db-1, db-2)", "no route", "add one")
+    checks.skip("denied", "who am I", "region", "under way")
+    return [checks.group()]
+
+
+def test_text_shows_titles():
+    assert as_text(results()).splitlines()[:-1] == [
+        "FAIL read-only checks",
+        "  FAIL Lambda egress (db-1, db-2): no route",
+        "       fix: add one",
+        "  SKIP AWS identity, region, active deployment: denied",
+    ]
+    assert "FAIL Lambda egress (db-1, db-2): no route" in troubles(results())
+
+
+def test_json_keeps_names():
+    (group,) = as_json(results())["groups"]
+    assert group["name"] == "what the nodes tell"
+    assert group["checks"][0]["name"] == "way out of functions (db-1, db-2)"
+
+
+@pytest.mark.parametrize(
+    ("skipped", "left"),
+    [("way out of functions", []), ("Lambda egress", []), ("task egress", ["Lambda egress"])],
+)
+def test_a_check_is_skipped_by_name_or_title(skipped, left):
+    assert failures(results(), [skipped]) == (left, [])
+
+
+def test_titles_are_unambiguous():
+    assert len({*TITLES, *TITLES.values()}) == 2 * len(TITLES)
