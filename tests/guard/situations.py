@@ -14,6 +14,7 @@ from quorumshift.domain.request.request import Request
 from quorumshift.guard.model.events import Requested, Situation
 from quorumshift.guard.model.record import Record
 from quorumshift.guard.model.services import RanTask, ServiceState, Target
+from quorumshift.guard.model.setups import hashes
 from quorumshift.guard.model.versions import Image, Version, fingerprint
 
 _VERSIONS = {
@@ -46,12 +47,14 @@ def version(deployment, *, pulled=True):
     pinned = name.endswith("pin")
     image = Image("app", f"etcd:v3.{tag}", f"sha256:{digest}" if pulled or pinned else "", pinned)
     arn, setup = f"arn/app:{revision}", fingerprint("{}")
-    return Version(arn, (image,), settings, deployment, keeps_data=True, setup=setup)
+    return Version(
+        arn, (image,), settings, deployment, keeps_data=True, setup=setup, setup_hashes=hashes("{}")
+    )
 
 
 def of_task(deployment, *, pulled=True):
     """Its version as a task shows it, which is without the service's setup."""
-    return replace(version(deployment, pulled=pulled), setup="")
+    return replace(version(deployment, pulled=pulled), setup="", setup_hashes="")
 
 
 def target(deployment):

@@ -59,7 +59,12 @@ def test_it_heads_for_the_version_of_its_newest_task_that_has_started(text, arn)
 def test_before_that_only_the_revision_tells():
     found = service("good0 new1:pending > new1")
     assert found.version == version("new1", pulled=False)
-    unread = Version("arn/app:2", deployment="new1", setup=found.version.setup)
+    unread = Version(
+        "arn/app:2",
+        deployment="new1",
+        setup=found.version.setup,
+        setup_hashes=found.version.setup_hashes,
+    )
     assert replace(found, planned=None).version == unread
 
 
