@@ -129,7 +129,7 @@ def test_refusals_losses_and_wrong_values_count(world: World, arcade: Arcade) ->
     result = players.finish()
     assert (result.nacked, result.lost, result.unanswered) == (2, 2, 0)
     assert result.acknowledged == result.sent - 2
-    assert whys(result) == {"refused: the snake is dead": 2}
+    assert whys(result) == {"rejected: the snake is dead": 2}
     assert (result.reconnects, result.connected) == (0, 6)
 
 

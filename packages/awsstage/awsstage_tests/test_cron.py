@@ -161,5 +161,5 @@ def test_which_tuesday(which: int, day: int) -> None:
 def test_a_step_may_stand_in_a_list_and_is_smaller_than_the_field() -> None:
     assert read_cron("cron(*/20,5 4 * * ? *)").minutes == {0, 5, 20, 40}
     assert read_cron("cron(0 4 */30 * ? *)").days.of_month == {1, 31}
-    with pytest.raises(ValueError, match="step by 1 to 30"):
+    with pytest.raises(ValueError, match="must be 1 to 30"):
         read_cron("cron(0 4 */31 * ? *)")
