@@ -59,7 +59,7 @@ def test_doctor_expects_its_hooks_and_a_load_balancer(configuration):
 
 def test_a_step_of_blue_green_refuses_another_engine():
     rolling = Wiring(Settings.unprovisioned(load(ROLLING)), Mock())
-    with pytest.raises(InvalidConfiguration, match="step of a blue/green deployment"):
+    with pytest.raises(InvalidConfiguration, match="to be a blue/green engine"):
         _ = rolling.starter
 
 

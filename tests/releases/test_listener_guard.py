@@ -26,7 +26,9 @@ FILES = {
     "ecs": (BY_ECS, {**BY_ECS, "load_balancer.rule_priority": 7}),
 }
 """Engine → a configuration, and one with another listener or rule."""
-REFUSED = r"CustomResource\): This update changes a listener or its rule while \S+-green gets"
+REFUSED = (
+    r"CustomResource\): Cannot update a listener or listener rule while \S+-green is receiving"
+)
 
 
 class Balancing:

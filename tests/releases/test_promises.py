@@ -197,8 +197,8 @@ ROLLBACK = {**BACK, "approval": False, "overrideFreeze": "a rollback"}
             "",
         ),
         (FORMAT_1, {}, {"irreversible": False}, {}, ""),
-        (FORMAT_1, {}, {"irreversible": True}, {"irreversible": True}, "not know irreversible"),
-        (FORMAT_1, {}, {"approval": True}, {"approval": True}, "update the stacks first"),
+        (FORMAT_1, {}, {"irreversible": True}, {"irreversible": True}, "not support irreversible"),
+        (FORMAT_1, {}, {"approval": True}, {"approval": True}, "upgrade the stacks first"),
     ],
 )
 def test_a_request_has_only_what_the_stacks_read_or_is_refused(

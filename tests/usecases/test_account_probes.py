@@ -212,7 +212,7 @@ def test_a_bake_is_not_denied_if_it_may_lie_between_two_looks(
     account = Account(course)
     account.late = late
     assert account.ask("bakes_for_alarms").answer == answer
-    assert any("30 s passed between two looks" in line for line in account.log) is not bool(answer)
+    assert any("30 s passed between two polls" in line for line in account.log) is not bool(answer)
 
 
 def test_a_bake_that_is_seen_counts_however_late() -> None:
@@ -236,7 +236,7 @@ def test_the_evidence_has_each_change_once_to_a_tenth_of_a_second() -> None:
         (
             "rollback",
             "back",
-            "the deployment ended before it could be probed: ROLLBACK_SUCCESSFUL",
+            "the deployment finished before the probe could run: ROLLBACK_SUCCESSFUL",
             0,
         ),
         (
@@ -245,7 +245,12 @@ def test_the_evidence_has_each_change_once_to_a_tenth_of_a_second() -> None:
             "timed out waiting for the deployment: IN_PROGRESS at SCALE_UP",
             1205,
         ),
-        ("bakes_for_alarms", "done", "the alarm does not react to its metric", 1205),
+        (
+            "bakes_for_alarms",
+            "done",
+            "the alarm did not change state after its metric changed",
+            1205,
+        ),
     ],
 )
 def test_a_probe_that_does_not_get_as_far_as_its_question_gives_up(
@@ -260,5 +265,5 @@ def test_a_probe_that_does_not_get_as_far_as_its_question_gives_up(
 
 @pytest.mark.parametrize("course", ["starts done", "starts turns"])
 def test_a_deployment_of_codedeploy_that_never_waits_is_an_error(course: str) -> None:
-    with pytest.raises(ObservationFailed, match="ended before it could be probed"):
+    with pytest.raises(ObservationFailed, match="finished before the probe could run"):
         Account(course).ask("codedeploy_protects")

@@ -58,7 +58,7 @@ def test_the_last_yes_names_every_check_and_ends_the_waiting() -> None:
     account = Account(paid=1, sent=1)
     seen = look(account)
     (yes,) = account.logged
-    assert yes.reason == "Your own checks passed with 100 % of the traffic on green: paid, sent."
+    assert yes.reason == "Your checks passed with 100% of traffic on green: paid, sent."
     assert seen.analysis is not None
     assert (seen.checks, seen.analysis.waits) == ((yes,), "")
     assert look(account, seen) == replace(seen, analysis=None)
@@ -89,4 +89,4 @@ def test_each_step_gets_its_own_yes_and_gets_it_once() -> None:
     last = look(account, replace(seen, deployment=ROLLOUT)).analysis
     assert [one.evidence["greenPercent"] for one in account.logged] == [50]
     assert last is not None
-    assert last.waits == "waiting for data with 100 % on green: paid, sent"
+    assert last.waits == "waiting for metric data with 100% of traffic on green: paid, sent"

@@ -74,7 +74,7 @@ def test_an_earlier_deployment_that_still_moves_votes_refuses(others: tuple[str,
     for mover in ("back-d-1", "way-back-d-1"):
         for running in ((*others, mover), (mover, *others)):
             world = Moving([running])
-            with pytest.raises(DeploymentActive, match=f"{mover} is still moving the votes"):
+            with pytest.raises(DeploymentActive, match=f"{mover} is still moving votes"):
                 wait(world)
             assert world.seconds == 1000
 

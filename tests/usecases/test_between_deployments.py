@@ -173,7 +173,10 @@ def test_a_read_replica_in_the_place_of_the_next_voter_is_told_before_a_vote_is_
     service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
     planned = reconcile(service)
     assert planned.decision is IterationDecision.BLOCKED
-    assert "no task can get the vote of a lost one: remove it from the Raft" in planned.reason
+    assert (
+        "no new task can join to replace a failed voter. Remove it from the member list"
+        in planned.reason
+    )
     assert service.cluster.config()["9"] is RaftRole.LEARNER
 
 
@@ -182,7 +185,7 @@ def test_a_voter_outside_the_service_stays_and_people_are_told() -> None:
     add_elsewhere(service, RaftRole.VOTER)
     planned = reconcile(service)
     assert planned.decision is IterationDecision.BLOCKED
-    assert "e1 votes and answers, but is no task of the service" in planned.reason
+    assert "e1 is an active voter but is not one of this service's tasks" in planned.reason
     assert service.voters() == {"b1", "b2", "b3", "e1"}
 
 

@@ -113,7 +113,7 @@ def test_without_a_wait_users_are_not_mentioned() -> None:
 def test_that_time_is_up_is_said_only_if_users_are_left() -> None:
     many, few = with_users(HANDED_OVER, b1=99), with_users(HANDED_OVER, b1=1)
     assert drain_wait(many, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith(
-        "and the deployment must have its answer now."
+        "Continuing now so that the lifecycle hook does not time out."
     )
     assert drain_wait(many, POLICY, 120, DRAIN_DEADLINE_SECONDS).text.endswith("of 2 min.")
     assert drain_wait(few, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith("of 2 min.")
@@ -153,7 +153,7 @@ def test_the_answer_is_in_time_even_with_many_drain_minutes() -> None:
         < DRAIN_DEADLINE_SECONDS + 60 + DRAIN_PAUSE_SECONDS
         < LONGEST_SECONDS
     )
-    assert "the deployment must have its answer now" in planned.reason
+    assert "Continuing now so that the lifecycle hook does not time out" in planned.reason
 
 
 def test_locks_are_renewed_during_the_wait() -> None:
@@ -176,7 +176,8 @@ def test_after_a_stop_the_reason_names_the_wait() -> None:
     back = turn(seen, turn(seen), stopped=True)
     assert (back.decision, back.goal) == (IterationDecision.STEP, Colour.BLUE)
     assert back.rollback_reason.startswith(
-        "the rollout was stopped while the handover waited: 99 users are still connected to blue"
+        "the rollout was stopped while the handover was waiting: "
+        "99 users are still connected to blue"
     )
 
 

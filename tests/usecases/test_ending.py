@@ -56,7 +56,7 @@ def test_what_another_deployment_runs_on_is_left_alone(progress: Progress) -> No
     ending = ending_of(service)
     assert ending.after_success(DEPLOYMENT).another == "d-9"
     assert ending.after_rollback(DEPLOYMENT).another == "d-9"
-    assert "d-9 is under way" in ending.give_back_locks(DEPLOYMENT)
+    assert "d-9 is in progress" in ending.give_back_locks(DEPLOYMENT)
     assert ending.clean_up(DEPLOYMENT) == ""
     assert not ending.left_behind(DEPLOYMENT)
     assert not ending.needs_votes_back(DEPLOYMENT, Progress.RUNNING)
@@ -67,7 +67,7 @@ def test_what_another_deployment_runs_on_is_left_alone(progress: Progress) -> No
 def test_locks_are_kept_while_the_deployment_itself_runs() -> None:
     service = Stopped(runs=DEPLOYMENT)
     service.lock(["arn:b1"], 120)
-    assert "still runs" in ending_of(service).give_back_locks(DEPLOYMENT)
+    assert "is still in progress" in ending_of(service).give_back_locks(DEPLOYMENT)
     assert service.locked == {"b1"}
 
 
@@ -92,7 +92,7 @@ def test_scaling_goes_on_unless_another_deployment_suspends_it(
     service.rollout = replace(service.rollout, progress=Progress.STOPPED, undone_by=UNDO)
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert left.touched
-    assert f"its rollback is {UNDO}" in left.standing
+    assert f"rollback deployment {UNDO}" in left.standing
     assert service.deeds == deeds
 
 
@@ -151,7 +151,7 @@ def test_they_are_kept_while_nobody_tells_who_votes(deployment: str | None) -> N
     service.lock(["arn:b1"], 120)
     for node in service.cluster.nodes.values():
         node.up = False
-    assert "no node returned the member list" in ending_of(service).give_back_locks(deployment)
+    assert "until a node returns the member list" in ending_of(service).give_back_locks(deployment)
     assert service.locked == {"b1"}
 
 
@@ -173,7 +173,7 @@ def test_scaling_goes_on_when_a_deployment_that_nobody_follows_is_stopped() -> N
     service.stop = stop
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert left.touched
-    assert "is being stopped and rolled back; no execution follows it" in left.standing
+    assert "is being stopped and rolled back. No execution is monitoring" in left.standing
     assert service.deeds == ["stop", "resume"]
 
 
@@ -186,7 +186,7 @@ def test_what_succeeded_a_moment_before_the_stop_is_not_said_to_be_undone() -> N
 
     service.stop = too_late
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
-    assert f"{DEPLOYMENT} has succeeded, so nothing is undone" in left.standing
+    assert f"{DEPLOYMENT} had already succeeded and was not rolled back" in left.standing
 
 
 def test_without_a_rollback_scaling_goes_on_once() -> None:
@@ -204,7 +204,7 @@ def test_what_cannot_be_undone_any_more_is_not_stopped_and_keeps_its_votes() -> 
     ending = ending_of(service)
     left = ending.after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert left.touched
-    assert "was not stopped" in left.standing
+    assert "will run to completion" in left.standing
     assert service.rollout.progress is Progress.RUNNING
     assert service.deeds == []
     assert not ending.needs_votes_back(DEPLOYMENT, Progress.RUNNING)
@@ -234,7 +234,7 @@ def test_what_could_not_be_stopped_may_run_on() -> None:
     service.stop = refused
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert left.runs_on
-    assert "could not be done: ChangeRefused: not allowed" in left.standing
+    assert "A cleanup step failed (ChangeRefused: not allowed)" in left.standing
 
 
 def test_the_cluster_belongs_to_the_deployment_that_took_the_place_even_after_its_end() -> None:
@@ -289,7 +289,7 @@ class Balanced:
 def test_targets_that_become_healthy_are_waited_for() -> None:
     world = Balanced(healthy_at=12)
     found = TrafficMeter(world, world, world).require(f"{ARN}9")
-    assert found == "app:9 serves all traffic: 1 healthy target"
+    assert found == "app:9 is serving all traffic (1 healthy target)"
     assert world.time == 15
 
 
@@ -299,8 +299,10 @@ def test_what_does_not_come_is_told_with_what_was_seen(revision: str, healthy_at
     with pytest.raises(TrafficAstray) as caught:
         TrafficMeter(world, world, world).require(f"{ARN}{revision}")
     assert world.time == 1000 + PATIENCE_SECONDS
-    assert f"app:{revision} should serve all traffic, but" in str(caught.value)
-    seen = "app:9 serves all traffic" if healthy_at == 0 else "forwards to app-green, which has no"
+    assert f"expected app:{revision} to serve all traffic, but" in str(caught.value)
+    seen = (
+        "app:9 is serving all traffic" if healthy_at == 0 else "forwards to app-green, which has no"
+    )
     assert seen in str(caught.value)
 
 
@@ -311,14 +313,14 @@ def test_an_end_is_reached_whatever_cannot_be_measured() -> None:
 
     world = Broken(0)
     said = TrafficMeter(world, world, world).describe()
-    assert said == "Which revision serves could not be measured: OSError: no answer"
+    assert said == "Could not determine which revision is serving traffic (OSError: no answer)"
 
 
 @pytest.mark.parametrize(
     ("leads", "said"),
     [
-        ((), "Nobody"),
-        ((ForwardedGroup("app-green", 100, ("g1",)),), "app:9 serves all traffic"),
+        ((), "No traffic is being served"),
+        ((ForwardedGroup("app-green", 100, ("g1",)),), "app:9 is serving all traffic"),
     ],
 )
 def test_it_is_said_in_a_sentence(leads: tuple[ForwardedGroup, ...], said: str) -> None:

@@ -19,7 +19,7 @@ POLICY = Policy()
 def with_founders(seen: ClusterObservation, *founders: str) -> ClusterObservation:
     """The observation with two blue tasks locked, and these nodes in clusters of their own."""
     nodes = (
-        replace(node, other_cluster="started a cluster of its own")
+        replace(node, other_cluster="formed a separate cluster")
         if node.address in founders
         else replace(node, locked_until=1e9 if node.address in ("b1", "b2") else None)
         for node in seen.nodes
@@ -49,7 +49,7 @@ def test_the_others_vote_if_they_are_enough() -> None:
 
 def test_too_few_others_are_waited_for_and_then_it_turns_back() -> None:
     seen = with_founders(cluster(green=("g1", "g2", "g3")), "g1")
-    said = "Only 2 of 3 green tasks can vote: g1 started a cluster of its own."
+    said = "Only 2 of 3 green tasks can become voters: g1 formed a separate cluster."
     early, late = after(1.0, seen), after(POLICY.settle_deadline_seconds + 1.0, seen)
     assert (early.goal, early.plan.decision, early.plan.reason) == (Colour.GREEN, "wait", said)
     assert late.goal is Colour.BLUE
@@ -61,10 +61,10 @@ def test_so_it_does_if_every_green_node_founded_a_cluster() -> None:
     seen = with_founders(cluster(green=founders), *founders)
     late = after(POLICY.settle_deadline_seconds + 1.0, seen)
     assert late.goal is Colour.BLUE
-    assert "No task can vote: g1 started a cluster of its own, " in late.rollback_reason
+    assert "No task can become a voter: g1 formed a separate cluster, " in late.rollback_reason
 
 
 def test_so_it_does_if_green_has_no_task() -> None:
     late = after(POLICY.settle_deadline_seconds + 1.0, cluster())
     assert late.goal is Colour.BLUE
-    assert "No task exists yet" in late.rollback_reason
+    assert "Waiting for ECS to start the tasks" in late.rollback_reason

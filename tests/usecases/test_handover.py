@@ -59,7 +59,7 @@ def test_a_look_tells_whether_the_votes_belong_to_another_deployment() -> None:
     service.ends(Progress.STOPPED)
     assert machine(service).observe(DEPLOYMENT).superseded == ""
     service.runs = "d-9"
-    assert "d-9 is under way" in machine(service).observe(DEPLOYMENT).superseded
+    assert "d-9 is in progress" in machine(service).observe(DEPLOYMENT).superseded
 
 
 def test_a_look_between_deployments_tells_which_one_is_under_way() -> None:
@@ -123,7 +123,7 @@ def test_a_step_on_a_member_needs_its_raft_id(kind: StepKind) -> None:
     raft = Refusing(RuntimeError("asked"))
     step = Step(kind, "g1", None, "arn:g1", "it is its turn")
     act = over(service, raft).act(planned(service, look, step), look, DEPLOYMENT)
-    assert "g1 has no Raft id" in act.refused
+    assert "g1 has no Raft member ID" in act.refused
     assert raft.tries == 0
 
 
@@ -154,7 +154,7 @@ def test_a_step_goes_to_the_latest_leader_first_and_after_refusals_to_the_next_m
 
 @pytest.mark.parametrize(
     ("before", "since", "refused"),
-    [("3", "", ""), ("", "2", "b2 answered before, and does not answer now")],
+    [("3", "", ""), ("", "2", "b2 stopped responding")],
 )
 def test_only_a_new_silence_keeps_a_lock_even_that_of_its_own_voter(
     before: str, since: str, refused: str

@@ -70,7 +70,7 @@ def test_a_deployment_that_ended_since_the_look_refuses_the_step(progress: Progr
     step, look = planned(service, DEPLOYMENT)
     ends(service, progress)
     refused = act(service, step, look, DEPLOYMENT).refused
-    assert refused == f"since the observation {DEPLOYMENT} has ended: {progress.value}"
+    assert refused == f"{DEPLOYMENT} has ended since the last poll ({progress.value})"
 
 
 def test_a_deployment_that_ended_before_the_look_does_not() -> None:
@@ -83,7 +83,7 @@ def test_after_a_success_no_step_back_is_done() -> None:
     service = Engine()
     step, look = planned(service, DEPLOYMENT)
     ends(service, Progress.SUCCEEDED)
-    assert "d-1 has succeeded" in act(service, step, look, DEPLOYMENT).refused
+    assert "d-1 has already succeeded" in act(service, step, look, DEPLOYMENT).refused
 
 
 def test_another_deployment_that_began_refuses_the_step() -> None:
@@ -91,10 +91,13 @@ def test_another_deployment_that_began_refuses_the_step() -> None:
     ends(service, Progress.STOPPED)
     step, look = planned(service, DEPLOYMENT)
     service.other = OTHER
-    assert "d-2 is under way" in act(service, step, look, DEPLOYMENT).refused
+    assert "d-2 is in progress" in act(service, step, look, DEPLOYMENT).refused
     overtaken = replace(look, superseded="d-2 is under way: votes and locks are its own.")
     service.other = None
-    assert act(service, step, overtaken, DEPLOYMENT).refused == f"{DEPLOYMENT} has the votes again"
+    assert (
+        act(service, step, overtaken, DEPLOYMENT).refused
+        == f"{DEPLOYMENT} is managing the voters again"
+    )
 
 
 def test_between_deployments_one_that_began_or_ended_refuses_the_step() -> None:
@@ -102,10 +105,10 @@ def test_between_deployments_one_that_began_or_ended_refuses_the_step() -> None:
     ends(service, Progress.SUCCEEDED)
     step, look = planned(service, None)
     service.other = OTHER
-    assert act(service, step, look, None).refused == "d-2 has begun since the observation"
+    assert act(service, step, look, None).refused == "d-2 has started since the last poll"
     service.other = None
     busy = replace(look, busy="d-2")
-    assert act(service, step, busy, None).refused == "d-2 has ended since the observation"
+    assert act(service, step, busy, None).refused == "d-2 has ended since the last poll"
     assert act(service, step, look, None) == StepResult("")
 
 
@@ -133,9 +136,7 @@ def test_no_vote_or_lock_is_given_up_if_another_voter_fell_silent(
     step, look, rest = until(service, kind)
     rest[which].up = False
     silent = rest[which].address
-    assert act(service, step, look, DEPLOYMENT).refused == (
-        f"{silent} answered before, and does not answer now"
-    )
+    assert act(service, step, look, DEPLOYMENT).refused == (f"{silent} stopped responding")
 
 
 def test_nor_if_that_happens_while_the_step_is_tried_again() -> None:
@@ -152,7 +153,7 @@ def test_nor_if_that_happens_while_the_step_is_tried_again() -> None:
         sleep(seconds)
 
     service.clock.sleep = dies
-    assert "does not answer now" in act(service, step, look, DEPLOYMENT).refused
+    assert "stopped responding" in act(service, step, look, DEPLOYMENT).refused
 
 
 def test_the_removed_voter_itself_may_fall_silent() -> None:
@@ -190,7 +191,7 @@ def test_a_silent_voter_is_not_given_up_if_it_answers_again(
     todo = Step(kind, back, node.raft_id, node.task, "It does not answer.", tasks)
     step = replace(step, plan=replace(step.plan, step=todo))
     voter.up = True
-    said = f"{back} was unreachable before, and answers now" if refused else ""
+    said = f"{back} started responding again" if refused else ""
     assert machine(service).act(step, look, DEPLOYMENT) == StepResult(said)
     voter.up = False
     assert machine(service).act(step, look, DEPLOYMENT) == StepResult("")

@@ -126,7 +126,9 @@ def test_a_task_that_others_protect_takes_a_place_and_stays_protected(
     room = len(theirs) == 1 and min(theirs).startswith("g")
     assert (planned.goal is Colour.GREEN) is (room and not stopped)
     if not room:
-        assert f"somebody else protects {', '.join(sorted(theirs))}" in planned.rollback_reason
+        assert (
+            f"protection on {', '.join(sorted(theirs))} was set outside" in planned.rollback_reason
+        )
     policy = replace(POLICY, reconcile=False)
     observer = Observer(service, service.raft, service.clock, policy)
     VoteLocks(observer, service, policy).keep_needed(observer.observe(None))
@@ -148,7 +150,7 @@ def test_a_single_look_at_a_foreign_lock_does_not_turn_it_back() -> None:
     late = replace(look, cluster=replace(look.cluster, nodes=nodes))
     first = next_iteration(late, Colour.GREEN, None, None, dialect, POLICY)
     assert (first.decision, first.goal) == (IterationDecision.WAIT, Colour.GREEN)
-    assert "somebody else protects b1, b2" in first.reason
+    assert "protection on b1, b2 was set outside quorumshift" in first.reason
     assert (
         next_iteration(look, Colour.GREEN, first, None, dialect, POLICY).decision
         is IterationDecision.STEP
@@ -211,7 +213,7 @@ def test_votes_go_back_only_after_the_deployment_has_stopped() -> None:
             assert service.voters() == before
         if turn == 20:
             assert planned.decision is IterationDecision.WAIT
-            assert "has not stopped yet" in planned.reason
+            assert "Waiting for the deployment to stop" in planned.reason
             service.stop(DEPLOYMENT)
         if planned.decision is IterationDecision.STEP:
             handover.act(planned, look, DEPLOYMENT)
@@ -251,7 +253,7 @@ def test_a_way_back_that_is_blocked_waits_before_its_last_resort() -> None:
     unable = replace(service.raft.dialect, removal=False)
     first = next_iteration(seen, Colour.BLUE, None, None, unable, POLICY)
     assert (first.decision, first.last_resort) == (IterationDecision.WAIT, False)
-    assert "cannot remove a member" in first.reason
+    assert "does not support member removal" in first.reason
     later = ClusterState(replace(seen.cluster, at=seen.cluster.at + 21), stopped=False)
     last = next_iteration(later, Colour.BLUE, first, None, unable, POLICY)
     assert (last.decision, last.last_resort) == (IterationDecision.BLOCKED, True)
@@ -312,7 +314,7 @@ def test_a_cluster_that_never_settles_is_given_up_in_time() -> None:
     later = ClusterState(replace(look.cluster, at=look.cluster.at + LONGEST_SECONDS + 1), False)
     last = next_iteration(later, Colour.GREEN, first, None, service.raft.dialect, POLICY)
     assert last.decision is IterationDecision.BLOCKED
-    assert "not done after 40 min" in last.reason
+    assert "timed out after 40 min" in last.reason
 
 
 def test_after_many_turns_it_slows_down_to_save_its_history() -> None:
@@ -446,7 +448,7 @@ def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
         service.clock.sleep(1)
     service.kill(dead := max(service.voters()))
     refused = handover.act(planned, look, DEPLOYMENT).refused
-    assert refused == f"{dead} answered before, and does not answer now"
+    assert refused == f"{dead} stopped responding"
     assert not service.stopping
 
 

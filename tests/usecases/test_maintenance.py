@@ -62,4 +62,4 @@ def started_after(*executions):
 @pytest.mark.parametrize(("hours", "count"), [(1, 0), (23, 0), (25, 1)])
 def test_the_pause_lasts_a_day_whatever_ran_meanwhile(ending, since, hours, count):
     requests = started_after(*since, ("due-1", ending, hours))
-    assert ["share a zone" in one["description"] for one in requests] == [True] * count
+    assert ["same Availability Zone" in one["description"] for one in requests] == [True] * count

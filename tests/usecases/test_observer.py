@@ -115,7 +115,7 @@ def test_without_a_leader_it_is_unsettled_at_the_deadline() -> None:
     service.cluster._election_at = 1e9
     seen = observer(service).wait_until_healthy(None)
     assert seen.verdict.decision is Decision.WAIT
-    with pytest.raises(ClusterUnsettled, match="did not settle before the deadline"):
+    with pytest.raises(ClusterUnsettled, match="timed out waiting for the cluster to stabilize"):
         require_healthy(seen, "nothing was deployed")
 
 
@@ -193,7 +193,9 @@ def test_a_member_outside_the_service_is_asked_too() -> None:
     add_elsewhere(service, RaftRole.LEARNER)
     service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
     (doubt,) = observer(service).observe(None).unknown
-    assert doubt.startswith("e1 learns outside the service, and this Raft takes no more than 1")
+    assert doubt.startswith(
+        "e1 is a learner outside this service, and the server's learner limit is 1"
+    )
 
 
 @pytest.mark.parametrize(("meant", "seats"), [(None, 3), (DEPLOYMENT, 5)])

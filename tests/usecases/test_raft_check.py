@@ -21,7 +21,7 @@ from tests.servers.memory_raft import MemoryRaft
 from tests.usecases.service import MemoryClock
 
 POLICY = Policy(settle_deadline_seconds=2)
-NOT_SHOWN = "it was answered as done, and the leader's member list does not show it"
+NOT_SHOWN = "the request succeeded, but the leader's member list does not show the change"
 OF_A_CLUSTER = ("every node answers", "member list", "health", "handover")
 OF_A_SPARE = ("admission", "repetition", "promotion", "removal")
 UNKNOWN = "members that do not exist"
@@ -108,19 +108,20 @@ def test_a_labelled_replica_is_not_taken_for_a_task() -> None:
     )
     assert amiss(nodes.check("abcd").reads()) == []
     nodes.dialect = replace(nodes.dialect, learners_in_all=1)
-    assert "d learns outside the service" in " ".join(amiss(nodes.check("abcd").reads()))
+    assert "d is a learner outside this service" in " ".join(amiss(nodes.check("abcd").reads()))
 
 
 def test_reading_changes_nothing_and_counts_each_node_once() -> None:
     nodes = Nodes()
     assert told(nodes.check("abca").reads()) == [
-        "ok status: all 3 nodes answer as agreed",
+        "ok status: all 3 nodes returned a valid status",
         "ok members: a, b, c",
-        "ok every node answers: all 3 members do",
+        "ok every node answers: all 3 members responded",
         "ok member list: confirmed",
-        "ok health: 3 of 3 voters are healthy under a in term 2: tolerance is 1, the policy "
-        "requires 1.",
-        "ok handover: possible in 15 steps, tolerance never below 1: lock, admit, promote, remove, "
+        "ok health: 3 of 3 voters are healthy (leader a, term 2). The cluster can tolerate "
+        "1 failure (1 required).",
+        "ok handover: possible in 15 steps, with a minimum failure tolerance of 1: "
+        "lock, admit, promote, remove, "
         "release, lock, admit, promote, remove, transfer, release, lock, admit, promote, remove",
     ]
     assert nodes.calls == []
@@ -129,11 +130,12 @@ def test_reading_changes_nothing_and_counts_each_node_once() -> None:
 @pytest.mark.parametrize(
     ("unworkable", "fix"),
     [
-        ((), "docs/raft-over-http.yaml has every field"),
-        (("TLS.", "Set raft.tls."), "TLS. Set raft.tls. (Here: write https:// in the URL.)"),
+        ((), "see docs/raft-over-http.yaml for the required fields"),
+        (("TLS.", "Set raft.tls."), "TLS. Set raft.tls. (For this command, use an https:// URL.)"),
         (
             ("raft.grpc, raft.tls_name",),
-            "raft.grpc, raft.tls_name (Here: give the name with --tls-name; add --grpc.)",
+            "raft.grpc, raft.tls_name "
+            "(For this command, pass the name with --tls-name; add --grpc.)",
         ),
     ],
 )
@@ -142,28 +144,28 @@ def test_silent_nodes_are_named_with_what_helps(unworkable: tuple[str, ...], fix
     nodes.silent = {"a": "a is mute", "c": "c is mute"}
     nodes.distort = lambda view: replace(view, unsupported=unworkable)
     found = nodes.check().reads()
-    rest = skipped("a node does not answer as agreed", "members", *OF_A_CLUSTER)
+    rest = skipped("a node did not return a valid status", "members", *OF_A_CLUSTER)
     assert (told(found), found.checks[0].fix) == (["ng status: a is mute; c is mute", *rest], fix)
 
 
 @pytest.mark.parametrize(
     ("named", "leader", "seen"),
     [
-        ("ab", "1", "not named, but members: c"),
-        ("abc", "a", "b names the leader 'a', which is no member's id"),
+        ("ab", "1", "the cluster has members that you didn't pass: c"),
+        ("abc", "a", "b reports 'a' as the leader, but no member has that ID"),
     ],
 )
 def test_the_members_must_be_the_nodes_that_were_named(named: str, leader: str, seen: str) -> None:
     nodes = Nodes()
     nodes.distort = reporting("b", leader=leader)
-    rest = skipped("the members are not the nodes that were named", *OF_A_CLUSTER)
+    rest = skipped("the member list doesn't match the nodes that you passed", *OF_A_CLUSTER)
     assert amiss(nodes.check(named).reads()) == [f"ng members: {seen}", *rest]
 
 
 def test_nodes_that_tell_their_status_and_want_a_user_are_not_asked_for_a_change() -> None:
     nodes = Nodes()
     nodes.distort = lambda view: replace(view, unsupported=("Set raft.secret.",))
-    assert told(nodes.check().reads())[0] == "ng status: the nodes do not let us in"
+    assert told(nodes.check().reads())[0] == "ng status: the nodes denied access"
     nodes.check().changes("d")
     assert nodes.calls == []
 
@@ -177,12 +179,12 @@ def test_without_a_member_list_the_id_of_the_leader_is_not_blamed() -> None:
 def test_every_change_is_asked_of_the_leader_first_and_is_undone() -> None:
     nodes = Nodes()
     assert told(nodes.check().changes("d")) == [
-        f"ok {UNKNOWN}: their promotion is refused, and their removal is done already",
-        "ok leadership: moved to b and back",
+        f"ok {UNKNOWN}: removing an unknown member is a no-op, and promoting one is rejected",
+        "ok leadership: transferred to b and back",
         "ok admission: d is a learner",
         "ok repetition: d is a learner",
         "ok promotion: d is a voter",
-        "ok removal: d is no member any more",
+        "ok removal: d is no longer a member",
     ]
     assert nodes.calls == [
         *(f"remove {NOBODY} via {one}" for one in "abc"),
@@ -207,14 +209,15 @@ def test_the_id_of_nobody_survives_as_a_number_in_json() -> None:
 def test_a_cluster_that_is_not_well_is_not_changed() -> None:
     silent, unsure = Nodes(), Nodes()
     silent.silent, unsure.distort = {"c": "mute"}, unconfirmed
-    why = "the cluster is not well, and may not stand a change"
+    why = "the cluster is unhealthy, so a change would be unsafe"
     for nodes, named in ((silent, "abc"), (unsure, "abc"), (Nodes(), "ab")):
         found = told(nodes.check(named).changes("d"))
         assert (found, nodes.calls) == (skipped(why, UNKNOWN, "leadership", *OF_A_SPARE), [])
 
 
 @pytest.mark.parametrize(
-    ("spare", "why"), [("", "no node outside was named with --spare"), ("c", "c is a member")]
+    ("spare", "why"),
+    [("", "you didn't pass a spare node with --spare"), ("c", "c is already a member")],
 )
 def test_only_a_node_outside_is_admitted_and_removed(spare: str, why: str) -> None:
     nodes = Nodes()
@@ -226,7 +229,7 @@ def test_leadership_moves_only_from_a_leader_to_another_voter() -> None:
     alone, leaderless = Nodes("ab"), Nodes("ab")
     alone.cluster.commit({"1": RaftRole.VOTER, "2": RaftRole.LEARNER})
     leaderless.distort = reporting("a", leader=None)
-    for nodes, why in ((alone, "there is one voter only"), (leaderless, "no voter leads")):
+    for nodes, why in ((alone, "there is only one voter"), (leaderless, "there is no leader")):
         assert told(nodes.check("ab").changes(""))[1:2] == skipped(why, "leadership")
 
 
@@ -243,17 +246,33 @@ def test_a_leader_of_an_earlier_term_does_not_count() -> None:
             "busy",
             f"remove {NOBODY}",
             UNKNOWN,
-            "a removal must succeed (204), for there is nothing left to do: busy",
+            "removing an unknown member must succeed (204), but failed: busy",
         ),
-        ("lying", f"promote {NOBODY}", UNKNOWN, "a promotion must be refused (409), and succeeded"),
-        ("busy", f"promote {NOBODY}", UNKNOWN, "a promotion must be refused for good (409): busy"),
+        (
+            "lying",
+            f"promote {NOBODY}",
+            UNKNOWN,
+            "promoting an unknown member must be rejected (409), but succeeded",
+        ),
+        (
+            "busy",
+            f"promote {NOBODY}",
+            UNKNOWN,
+            "promoting an unknown member must be rejected (409), "
+            "but returned a retryable error: busy",
+        ),
         (
             "lying",
             "move leadership to 2",
             "leadership",
-            f"it did not move to b: {NOT_SHOWN} (for 2 s)",
+            f"could not transfer leadership to b: {NOT_SHOWN} (retried for 2 s)",
         ),
-        ("busy", "move leadership to 1", "leadership", "it did not move to a: busy (for 2 s)"),
+        (
+            "busy",
+            "move leadership to 1",
+            "leadership",
+            "could not transfer leadership to a: busy (retried for 2 s)",
+        ),
         ("refusing", "promote 4", "promotion", "Cannot promote 4: a answered no"),
         ("lying", "promote 4", "promotion", NOT_SHOWN),
         ("lying", "remove 4", "removal", NOT_SHOWN),
@@ -294,9 +313,9 @@ def test_a_list_that_is_not_confirmed_proves_nothing() -> None:
     nodes = Nodes()
     nodes.distort = lambda view: unconfirmed(view) if nodes.cluster.at("d") else view
     assert amiss(nodes.check().changes("d")) == [
-        "ng admission: No list. Wait. (for 2 s)",
+        "ng admission: No list. Wait. (retried for 2 s)",
         *skipped("admission failed", "repetition", "promotion"),
-        "ng removal: No list. Wait. (for 2 s)",
+        "ng removal: No list. Wait. (retried for 2 s)",
     ]
     assert nodes.asked[-1] == "admit d"
 
@@ -306,11 +325,13 @@ def test_a_list_that_is_not_confirmed_proves_nothing() -> None:
     [
         (
             {"raft_id": "x"},
-            "the leader lists it as '4', and the node itself says that it is 'x'; both must be "
-            "the same",
+            "the leader lists the node's ID as '4', but the node reports 'x'; the IDs must match",
         ),
-        ({"leader": "2"}, "d follows '2', and the leader is '1'"),
-        ({"last_index": 2, "applied_index": 2}, "d got its vote 251 entries behind the leader"),
+        ({"leader": "2"}, "d reports '2' as the leader, but the leader is '1'"),
+        (
+            {"last_index": 2, "applied_index": 2},
+            "d became a voter while 251 entries behind the leader",
+        ),
         ({"applied_index": 3}, ""),
     ],
 )
@@ -328,7 +349,7 @@ def test_a_new_voter_has_time_to_learn_who_leads() -> None:
     assert amiss(nodes.check().changes("d")) == []
 
 
-@pytest.mark.parametrize(("why", "seen"), [("", "d does not answer"), ("d is mute", "d is mute")])
+@pytest.mark.parametrize(("why", "seen"), [("", "d did not respond"), ("d is mute", "d is mute")])
 def test_a_new_voter_must_answer(why: str, seen: str) -> None:
     nodes = Nodes()
     nodes.silent = {"d": why}
@@ -337,7 +358,8 @@ def test_a_new_voter_must_answer(why: str, seen: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("looks", "found"), [(1, ["ng promotion: d follows '4', and the leader is '1'"]), (2, [])]
+    ("looks", "found"),
+    [(1, ["ng promotion: d reports '4' as the leader, but the leader is '1'"]), (2, [])],
 )
 def test_a_new_voter_must_still_follow_at_the_next_look(looks: int, found: list[str]) -> None:
     """After so many looks it leaves, and leads a cluster of its own."""
@@ -363,16 +385,19 @@ def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None
         return replace(view, members=(*view.members[3:], *view.members[:3]))
 
     nodes.distort = elected
-    assert told(nodes.check().changes("d"))[-1] == "ok removal: d is no member any more"
+    assert told(nodes.check().changes("d"))[-1] == "ok removal: d is no longer a member"
     assert nodes.calls[-3:-1] == ["move leadership to 1 via dabc", "remove 4 via abc"]
 
 
 @pytest.mark.parametrize(
     ("after", "first"),
     [
-        (f"promote {NOBODY}", "ng leadership: it did not move to b: it was interrupted"),
-        ("move leadership to 2", "ng admission: it was interrupted"),
-        ("admit d", "ng repetition: it was interrupted"),
+        (
+            f"promote {NOBODY}",
+            "ng leadership: could not transfer leadership to b: the check was interrupted",
+        ),
+        ("move leadership to 2", "ng admission: the check was interrupted"),
+        ("admit d", "ng repetition: the check was interrupted"),
     ],
 )
 def test_after_an_interrupt_it_only_puts_back_what_it_changed(after: str, first: str) -> None:
@@ -394,12 +419,15 @@ def test_a_raft_is_not_asked_for_what_it_lacks() -> None:
     nodes = VoteAtOnce()
     nodes.dialect = NEITHER
     assert told(nodes.check().changes("d")) == [
-        f"ok {UNKNOWN}: their removal is done already",
-        *skipped("it cannot be moved: a handover ends the leader's task", "leadership"),
+        f"ok {UNKNOWN}: removing an unknown member is a no-op",
+        *skipped(
+            "this server can't transfer leadership (a handover stops the leader's task instead)",
+            "leadership",
+        ),
         "ok admission: d is a voter",
         "ok repetition: d is a voter",
-        *skipped("this Raft has no learners", "promotion"),
-        "ok removal: d is no member any more",
+        *skipped("this server doesn't support learners", "promotion"),
+        "ok removal: d is no longer a member",
     ]
     assert nodes.as_before()
 
@@ -416,16 +444,23 @@ def test_an_elected_spare_is_left_to_a_person_if_leadership_cannot_be_moved() ->
 
     nodes = Elected()
     nodes.dialect = NEITHER
-    assert "d has been elected; end its process first" in told(nodes.check().changes("d"))[-1]
+    assert (
+        "d was elected leader; stop its process before removing it"
+        in told(nodes.check().changes("d"))[-1]
+    )
     assert not any(call.startswith(("move", "remove 4")) for call in nodes.calls)
 
 
 @pytest.mark.parametrize(
     ("distort", "leader", "voters"),
     [
-        (reporting("b"), "ok leader: the nodes name a", ""),
-        (reporting("b", leader="2"), "ng leader: the nodes name a, b", ""),
-        (unconfirmed, "ng leader: the nodes name nobody", "ng voters: No list. Wait."),
+        (reporting("b"), "ok leader: the nodes report a as the leader", ""),
+        (reporting("b", leader="2"), "ng leader: the nodes report a, b as the leader", ""),
+        (
+            unconfirmed,
+            "ng leader: the nodes report nobody as the leader",
+            "ng voters: No list. Wait.",
+        ),
     ],
 )
 def test_an_api_with_gaps_is_read_as_far_as_it_goes(
@@ -435,7 +470,7 @@ def test_an_api_with_gaps_is_read_as_far_as_it_goes(
     nodes.distort = distort
     assert told(nodes.check(api=api).reads())[2:] == [
         leader,
-        voters or "ok voters: a, b, c, which no quorum can confirm",
-        *skipped("this API tells too little", "member list", "health"),
+        voters or "ok voters: a, b, c (not confirmed by a quorum)",
+        *skipped("this API doesn't report enough information", "member list", "health"),
         f"ng handover: {'; '.join(api.gaps)}",
     ]

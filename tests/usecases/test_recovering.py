@@ -184,7 +184,7 @@ def test_only_the_member_that_a_person_saw_is_started_again(lost: MemoryService)
 
 def test_a_member_that_does_not_lead_in_time_is_reported(lost: MemoryService) -> None:
     way = recovering(lost, MemoryRestart(lost, deaf=True))
-    with pytest.raises(Transient, match="b2 was asked to start as a cluster of its own"):
+    with pytest.raises(Transient, match="b2 is restarting as a single-node cluster"):
         way.recover(way.plan().raft_id, 900)
 
 
@@ -226,7 +226,7 @@ def test_the_member_must_both_lead_and_be_alone_by_the_deadline(
     after = replace(before, membership=membership, members=listed)
     lost.raft.observe = lambda addresses: after if tasks.asked else before
     deadline = lost.clock.now() + POLICY.stabilisation_seconds + POLICY.settle_deadline_seconds
-    with pytest.raises(Transient, match="does not lead one yet"):
+    with pytest.raises(Transient, match="has not become the leader yet"):
         recovering(lost, tasks).recover("2", 900)
     assert lost.clock.now() == pytest.approx(deadline)
 

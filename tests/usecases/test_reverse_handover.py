@@ -129,8 +129,8 @@ def test_if_tasks_never_come_it_says_so_and_keeps_all_voters() -> None:
     planned = back.run()
     assert planned.decision is IterationDecision.BLOCKED
     assert back.fewest == 3
-    assert "not done after 40 min" in planned.reason
-    assert "Only 2 of 3 blue tasks exist" in planned.reason
+    assert "timed out after 40 min" in planned.reason
+    assert "start the blue tasks (2 of 3 so far)" in planned.reason
     assert len(back.service.locked & back.service.voters()) == 2, "a quorum stays locked"
 
 
@@ -156,7 +156,7 @@ def test_a_removed_voter_without_a_replacement_is_not_admitted_again() -> None:
     assert back.service.voters() == {"b1", "b2"} | (back.service.voters() & {"g1", "g2"})
     assert back.healthy() == 3
     assert "admit b3" not in back.service.raft.asked[asked:]
-    assert "b3 did not answer" in planned.reason
+    assert "b3 did not respond" in planned.reason
     assert "Stop that task" in planned.reason
 
 
@@ -202,7 +202,7 @@ def test_a_step_that_is_never_done_is_named_and_given_up(how: str) -> None:
     assert planned.decision is IterationDecision.BLOCKED
     assert back.took > LONGEST_SECONDS - 20
     assert "remove g1" in planned.reason
-    assert ("answered no" if how == "refusing" else "does not show it") in planned.reason
+    assert ("answered no" if how == "refusing" else "has not taken effect") in planned.reason
 
 
 @pytest.mark.parametrize("how", ["refusing", "lying"])
@@ -228,7 +228,7 @@ def test_on_the_way_forward_a_step_that_is_never_done_turns_back() -> None:
     ):
         pass
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
-    assert "does not show it" in planned.rollback_reason
+    assert "has not taken effect" in planned.rollback_reason
 
 
 def test_a_voter_that_is_silent_for_a_moment_keeps_its_vote_in_the_last_resort() -> None:

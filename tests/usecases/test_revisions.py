@@ -102,14 +102,14 @@ def test_a_rollback_gets_the_digest_that_served(account, forward, back):
     account.deploy(**forward)
     account.deploy()  # as the canary does
     assert account.runs == new
-    assert "no longer names the image that app:1 served" in account.deploy(**back).warns
+    assert "no longer points to the image that app:1 ran" in account.deploy(**back).warns
     assert account.runs == account.old
 
 
 def test_the_canary_does_not_deploy_an_image_that_was_only_pushed(account):
     account.deploy(initiator="schedule")
     new = account.push("new")
-    with pytest.raises(InvalidRequest, match="the canary would deploy an image that nobody has"):
+    with pytest.raises(InvalidRequest, match="canary would roll out an image that has never been"):
         account.deploy(initiator="schedule")
     assert account.runs == account.old
     account.deploy()  # as it advises
@@ -121,7 +121,7 @@ def test_a_tag_that_has_not_moved_needs_no_copy(account):
     account.deploy(taskDefinition=account.register(f"{OWN}@{account.old}", cpu=1))
     back = account.deploy(taskDefinition="previous")
     assert back.to == "app:1"
-    assert f"a tag can move: {OWN}:latest" in back.warns
+    assert f"mutable image tag: {OWN}:latest" in back.warns
 
 
 def test_an_immutable_tag_gets_no_warning(account):
@@ -132,9 +132,10 @@ def test_an_immutable_tag_gets_no_warning(account):
 def test_deploying_a_moved_tag_says_so_and_can_be_irreversible(account):
     new = account.push("new")
     assert (
-        f"served {account.old}, but this deploys {new}" in account.deploy(irreversible=True).warns
+        f"ran {account.old}, but this deployment uses {new}"
+        in account.deploy(irreversible=True).warns
     )
-    with pytest.raises(InvalidRequest, match="was irreversible"):
+    with pytest.raises(InvalidRequest, match="was marked irreversible"):
         account.deploy(taskDefinition="previous")
 
 
@@ -142,7 +143,7 @@ def test_a_rollback_is_refused_if_the_image_that_served_has_expired(account):
     account.push("new")
     account.deploy(image="latest")
     account.ecr.batch_delete_image(repositoryName="app", imageIds=[{"imageDigest": account.old}])
-    with pytest.raises(InvalidRequest, match="that one cannot be deployed"):
+    with pytest.raises(InvalidRequest, match="the original image cannot be deployed"):
         account.deploy(taskDefinition="previous")
 
 
@@ -150,7 +151,7 @@ def test_without_a_record_a_rollback_that_changes_nothing_is_refused(account):
     account.push("new")
     account.deploy(image="latest")
     account.deployed[:] = [Deployed(2, 1)]
-    with pytest.raises(InvalidRequest, match="nothing would change for users"):
+    with pytest.raises(InvalidRequest, match="this deployment would change nothing"):
         account.deploy(taskDefinition="previous")
 
 
@@ -170,7 +171,7 @@ def test_no_copy_gets_past_an_irreversible_deployment(account):
     account.deploy(image="latest", irreversible=True)
     account.ecs.deregister_task_definition(taskDefinition=first)
     for request in ({}, {"image": account.old}, {"asServed": True}):
-        with pytest.raises(InvalidRequest, match="was irreversible"):
+        with pytest.raises(InvalidRequest, match="was marked irreversible"):
             account.deploy(taskDefinition="app:1", **request)
 
 
@@ -178,7 +179,7 @@ def test_a_newer_revision_is_named_unless_only_its_image_differs(account):
     account.register(f"{OWN}:latest", environment=[{"name": "NEW", "value": "secret"}])
     account.register(f"{OWN}:rolled-back")
     warns = account.deploy(image="latest").warns
-    assert "app:2 is passed over; it changes app.environment.NEW." in warns
+    assert "does not include the newer revision app:2, which changes app.environment.NEW." in warns
     assert account.deploy(taskDefinition="app:2", image="latest").warns == ""
     assert account.definitions.contents(account.live)["containerDefinitions"][0]["environment"]
 
@@ -207,11 +208,11 @@ def test_which_tags_can_move(mutability, moves):
 @pytest.mark.parametrize(
     ("file", "says"),
     [
-        ({"family": "other"}, "its family is 'other', but this service runs app"),
-        ({"containerDefinitions": [{"name": "web"}]}, "it has no container app"),
+        ({"family": "other"}, "family is 'other', but this service runs app"),
+        ({"containerDefinitions": [{"name": "web"}]}, "has no container named app"),
         (
             {"containerDefinitions": [{"name": "app", "secret": []}]},
-            "no field containerDefinitions.secret;",
+            "unknown task definition field containerDefinitions.secret;",
         ),
         (
             {"containerDefinitions": [{"name": "app", "environment": {"A": "hidden"}}]},
@@ -245,7 +246,7 @@ def test_a_tag_from_elsewhere_is_deployed_again_and_rolled_back_to(account, imag
     assert not choose(account).copy
     back = choose(account, taskDefinition="previous")
     assert (back.base, back.copy, back.refusals) == (old, False, ())
-    assert f"a tag can move: {image}" in back.warnings[-1]
+    assert f"mutable image tag: {image}" in back.warnings[-1]
     account.deployed[0] = Deployed(3, 2, False, account.old)
     assert choose(account, taskDefinition="previous").image == f"{image}@{account.old}"
 

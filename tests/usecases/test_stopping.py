@@ -135,7 +135,7 @@ def test_before_a_deployment_exists_the_execution_is_stopped() -> None:
     account = Account()
     assert stop(account) == StopResult(
         StopEffect.STOPPED_EXECUTION,
-        "no deployment existed: the execution one was stopped; nothing was touched",
+        "stopped execution one before it created a deployment; nothing was changed",
     )
     assert (account.done, account.cause) == (["execution"], ADA.cause)
 
@@ -143,7 +143,7 @@ def test_before_a_deployment_exists_the_execution_is_stopped() -> None:
 def test_what_it_had_stopped_to_make_room_is_rolled_back_all_the_same() -> None:
     account = Account(state="WaitForRoom", room={"deployment": "d-0", "stopped": True})
     done = stop(account)
-    assert "d-0, which was stopped for it, is rolled back all the same" in done.text
+    assert "d-0 was already stopped to make way for it and will still roll back" in done.text
     assert done.replaces == "d-0"
     assert account.done == ["execution"]
 
@@ -157,9 +157,9 @@ def test_a_running_deployment_is_stopped_and_its_execution_is_not() -> None:
 
 def test_one_whose_execution_has_died_is_stopped_too() -> None:
     account = Account(FAILED, rollout=Deployment("d-1", Progress.RUNNING))
-    assert "the watchdog follows it" in stop(account).text
+    assert "the watchdog Lambda function will monitor the rollback" in stop(account).text
     running = Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING))
-    assert "the execution follows it" in stop(running).text
+    assert "its execution will monitor the rollback" in stop(running).text
     assert account.done == ["d-1"]
 
 
@@ -176,14 +176,14 @@ def test_a_stop_that_meets_the_creation_stops_what_is_created() -> None:
     told: list[str] = []
     assert stop(account, told.append).deed is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["execution", "d-1"]
-    assert "if it appears, it is stopped" in told[0]
+    assert "just created; if so, it will be stopped" in told[0]
 
 
 def test_but_no_longer_than_the_last_try_of_its_function() -> None:
     account = Account(moves_to="CreateDeployment")
     found = stop(account)
     assert (found.deed, found.deployment) == (StopEffect.STOPPED_EXECUTION, None)
-    assert "no deployment of one was created" in found.text
+    assert "execution one did not create a deployment" in found.text
     assert IN_FLIGHT_SECONDS <= account.time < IN_FLIGHT_SECONDS + 1
 
 
@@ -191,7 +191,7 @@ def test_a_creation_that_the_execution_has_left_is_not_waited_for() -> None:
     account = Account(state="CreateDeployment", leaves_at=2)
     found = stop(account)
     assert found.deed is StopEffect.NOTHING
-    assert "no deployment of one was created" in found.text
+    assert "execution one did not create a deployment" in found.text
     assert account.time < 3
 
 
@@ -208,7 +208,10 @@ def test_a_stop_that_comes_after_the_creation_stops_what_was_created() -> None:
 def test_a_creation_that_fails_is_not_waited_for() -> None:
     account = Account(state="CreateDeployment", fails_at=2)
     found = stop(account)
-    assert (found.deed, found.text) == (StopEffect.NOTHING, "one has ended and deployed nothing")
+    assert (found.deed, found.text) == (
+        StopEffect.NOTHING,
+        "execution one ended without deploying anything",
+    )
     assert account.time < 3
     assert account.done == []
 
@@ -222,9 +225,9 @@ def test_a_creation_that_never_ends_is_given_up() -> None:
 @pytest.mark.parametrize(
     ("rollout", "says"),
     [
-        (Deployment("d-1", Progress.SUCCEEDED), "to go back: quorumshift rollback"),
+        (Deployment("d-1", Progress.SUCCEEDED), "To roll back, run: quorumshift rollback"),
         (Deployment("d-1", Progress.STOPPED, undone_by="d-2"), "d-2 has rolled it back"),
-        (Deployment("d-1", Progress.FAILED), "has ended before (failed)"),
+        (Deployment("d-1", Progress.FAILED), "has already ended (failed)"),
     ],
 )
 def test_what_has_ended_is_left_alone(rollout: Deployment, says: str) -> None:
@@ -247,7 +250,7 @@ def test_what_cannot_be_undone_is_stopped_only_while_an_old_voter_is_left() -> N
     account = Account(state="WaitForDeployment", rollout=one_way)
     found = stop(account)
     assert (found.deed, found.deployment, account.done) == (StopEffect.NOTHING, "d-1", [])
-    assert "the last old voter has left" in found.text
+    assert "the last old voter has been removed" in found.text
     account.old_voters = ("b1",)
     assert stop(account).deed is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["d-1"]
@@ -260,7 +263,7 @@ def test_a_stop_that_the_engine_refuses_announces_no_rollback() -> None:
 
     stopped = stop(Late(rollout=Deployment("d-1", Progress.RUNNING)))
     assert stopped.deed is StopEffect.NOTHING
-    assert "it was not stopped" in stopped.text
+    assert "d-1 was not stopped" in stopped.text
 
 
 def test_a_deployment_whose_mark_cannot_be_read_is_found_through_its_execution() -> None:
@@ -276,7 +279,7 @@ def test_a_deployment_whose_mark_cannot_be_read_is_found_through_its_execution()
 def test_words_of_the_mark_that_were_not_understood_are_reported() -> None:
     stopped = stop(Account(rollout=Deployment("d-1", Progress.RUNNING, unread=("fast",))))
     assert stopped.deed is StopEffect.STOPPED_DEPLOYMENT
-    assert "does not know: fast; update the command" in stopped.text
+    assert "does not recognize (fast); upgrade the quorumshift CLI" in stopped.text
 
 
 def test_who_and_why_are_recorded_before_the_stop_and_stop_nothing_themselves():
@@ -296,4 +299,4 @@ def test_a_log_that_fails_does_not_hold_up_the_stop():
     )
     stop(account, told.append, write=denied)
     assert account.done == ["d-1"]
-    assert "were not recorded (AccessDenied)" in told[0]
+    assert "could not record your name and reason (AccessDenied)" in told[0]

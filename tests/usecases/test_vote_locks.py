@@ -49,7 +49,7 @@ def test_locks_that_a_dead_execution_left_behind_make_room() -> None:
 def test_too_few_locks_are_refused_unless_the_policy_allows_it() -> None:
     service = MemoryService()
     service.lock = lambda tasks, minutes: None
-    with pytest.raises(ChangeRefused, match="only 0 of the 2 votes"):
+    with pytest.raises(ChangeRefused, match="only 0 of the 2 voters"):
         locks(service).lock_quorum(DEPLOYMENT)
     locks(service, replace(POLICY, allow_unlocked=True)).lock_quorum(DEPLOYMENT)
 
@@ -89,7 +89,7 @@ def test_tasks_that_others_protect_are_named() -> None:
     for address in ("g1", "g2"):
         service.protect(address, service.clock.now() + 50_000)
     with pytest.raises(
-        ChangeRefused, match=r"at most 3 tasks.*, and somebody else protects g1, g2"
+        ChangeRefused, match=r"at most 3 tasks.*, and scale-in protection on g1, g2 was set outside"
     ):
         locks(service).lock_quorum(DEPLOYMENT)
     assert service.locked == {"b1", "g1", "g2"}

@@ -119,7 +119,7 @@ def test_an_adopted_group_keeps_its_alarms_and_gets_ours_and_a_rollback(enabled,
 
 def test_no_alarm_of_an_adopted_group_is_dropped_to_fit_the_limit():
     api = adopted(list("abcde"))
-    with pytest.raises(DeploymentRefused, match=r"11 alarms .* composite alarm"):
+    with pytest.raises(DeploymentRefused, match=r"11 alarms, .* composite alarm"):
         begin(starter(Client(lambda: api), list("123456")))
     assert not api.asked("create_deployment")
 
@@ -180,7 +180,7 @@ def test_a_lost_reply_costs_one_deployment_with_the_real_sdk() -> None:
 
     with serving(answer) as url:
         ours = starter(client("codedeploy", url))
-        with pytest.raises(Transient, match="no reply"):
+        with pytest.raises(Transient, match="did not respond"):
             begin(ours)
         assert begin(ours) == StartedDeployment("d-MINE00001", adopted=True)
     assert asked.count("CreateDeployment") == 1
@@ -203,7 +203,7 @@ def test_our_own_that_only_the_list_of_what_runs_tells_is_adopted() -> None:
 
 
 def test_a_limit_that_nobody_can_be_blamed_for_is_not_known() -> None:
-    with pytest.raises(Transient, match="lists none"):
+    with pytest.raises(Transient, match="does not list one"):
         start(Group().api(refusal("DeploymentLimitExceededException")))
 
 

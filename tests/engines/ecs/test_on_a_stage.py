@@ -263,7 +263,7 @@ def test_who_is_overtaken_at_the_start_never_follows_the_other_deployment(
             not in theirs
         )
     else:
-        with pytest.raises(Transient, match="which deployment is ours"):
+        with pytest.raises(Transient, match="cannot identify its own yet"):
             starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
     assert len(theirs) == 1
 
@@ -273,7 +273,7 @@ def test_a_second_deployment_is_refused_because_ecs_would_stop_the_first(
 ) -> None:
     ours = guard("POST_SCALE_UP", "IN_PROGRESS")
     deployment = ours.start(uuid.uuid4().hex)
-    with pytest.raises(DeploymentActive, match=rf"{deployment} .* is running \(.*why"):
+    with pytest.raises(DeploymentActive, match=rf"{deployment} .* is in progress \(.*why"):
         ours.start(uuid.uuid4().hex)
     assert ours.deployments.active() == deployment
 
@@ -318,7 +318,7 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
     deployment = ours.start(execution)
     uncertain.shows_hook_details = False
     assert ours.deployments.of_execution(execution, ours.began) is None
-    with pytest.raises(Transient, match="its owner will be known"):
+    with pytest.raises(Transient, match="cannot tell who started it until the first hook"):
         ours.start(execution)
     (call,) = filter(
         None,
@@ -327,7 +327,7 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
     ours.told[deployment] = call.asked
     assert ours.deployments.of_execution(execution, ours.began) == deployment
     assert ours.deployments.describe(deployment).revision is not None
-    with pytest.raises(DeploymentActive, match="is running"):
+    with pytest.raises(DeploymentActive, match="is in progress"):
         ours.start(uuid.uuid4().hex)
 
 
@@ -336,7 +336,7 @@ def test_a_service_without_hooks_is_not_deployed(service: Shifting) -> None:
     plain = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, "lifecycleHooks": []}
     name = service.stage.name
     service.ecs.update_service(cluster=name, service=name, deploymentConfiguration=plain)
-    with pytest.raises(DeploymentRefused, match="no lifecycle hook at PRE_SCALE_UP"):
+    with pytest.raises(DeploymentRefused, match="no PRE_SCALE_UP lifecycle hook"):
         ours.start(uuid.uuid4().hex)
     assert ours.deployments.active() is None
 
@@ -437,5 +437,5 @@ def test_the_service_names_its_rules(service: Shifting) -> None:
 
 
 def test_what_is_gone_is_named(service: Shifting) -> None:
-    with pytest.raises(MissingResource, match="knows no service deployment nobody"):
+    with pytest.raises(MissingResource, match="service deployment nobody was not found"):
         Ours(service).deployments.describe("nobody")

@@ -130,7 +130,7 @@ def test_the_first_deployment_gives_the_service_hooks_rules_and_controller(
     stage, rules = moving.stage.stage, ServiceRules(*moving.which, listener="the production one")
     assert moving.deployments.active() is None
     assert rules.production() == "the production one"
-    with pytest.raises(MissingResource, match="`quorumshift deploy` gives it to ECS"):
+    with pytest.raises(MissingResource, match="`quorumshift deploy` to migrate it"):
         rules.test()
     assert [task.colour for task in moving.tasks.roster(None).tasks] == [Colour.BLUE]
     live = moving.tasks.live()
@@ -160,9 +160,9 @@ def test_the_first_deployment_gives_the_service_hooks_rules_and_controller(
 
 
 def test_the_way_over_changes_no_version_and_must_be_asked_for(moving: Moving) -> None:
-    with pytest.raises(DeploymentRefused, match="must not change the version"):
+    with pytest.raises(DeploymentRefused, match="cannot change the version"):
         moving.start(moving.stage.stage.definition())
-    with pytest.raises(DeploymentRefused, match="ECS would keep it for good"):
+    with pytest.raises(DeploymentRefused, match="migrating it to the ecs engine is permanent"):
         Moving(moving.stage, moves=False).start(moving.tasks.live())
     assert moving.stage.stage.described()["deploymentController"] == {"type": "CODE_DEPLOY"}
 
@@ -185,7 +185,7 @@ def test_the_way_over_needs_both_target_groups_on_the_listeners(moving: Moving) 
 def test_it_waits_until_codedeploy_has_ended_the_old_tasks(moving: Moving) -> None:
     live = moving.tasks.live()
     moving.stage.stage.add_task_set()
-    with pytest.raises(DeploymentRefused, match="has left 2 task sets"):
+    with pytest.raises(DeploymentRefused, match="has 2 CodeDeploy task sets"):
         moving.start(live)
 
 

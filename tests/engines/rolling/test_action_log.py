@@ -23,13 +23,13 @@ def logged(at, *keys):
 
 def test_a_member_that_a_reconciler_removes_is_in_its_log_and_in_the_history(cluster, capsys):
     at = cluster("joining")
-    assert at.run(0, "history --actions") == "The guard has logged no action yet."
+    assert at.run(0, "history --actions") == "The guard has not logged any actions yet."
     task = followers(at)[0]
     at.world.service.end(task, LOST)
     at.wait(60)
     printed = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     keys = ("action", "detail", "why", "by", "result")
-    removal = ("remove", task.address, "Its task has stopped.", "event", "ok")
+    removal = ("remove", task.address, "The member's task has stopped.", "event", "ok")
     assert removal in [tuple(line[key] for key in keys) for line in printed]
     assert removal in logged(at, *keys)
 
@@ -46,10 +46,10 @@ def test_each_overruling_is_logged_with_its_name_and_reason(cluster):
     lines = logged(at, "action", "by", "why")
     kims = [action for action, *who in lines if who == ["Kim", "latency"]]
     assert kims == ["pause", "skip freeze", "resume", "stop", "unlock", "end unlock"]
-    assert ("roll back", "Kim", "it was stopped") in lines
+    assert ("roll back", "Kim", "a stop was requested") in lines
     subjects = [why for action, _, why in lines if action == "message"]
     assert subjects == [subject for _, subject, _ in at.world.aws.messages]
-    assert "release node-2 guard The cluster can spare it." in at.run(0, "history --actions")
+    assert "release node-2 guard The node can be replaced safely." in at.run(0, "history --actions")
 
 
 def test_a_log_that_fails_stops_no_action(cluster):

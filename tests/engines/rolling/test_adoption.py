@@ -77,7 +77,7 @@ def test_one_service_is_adopted_as_it_is(file, change, port):
     [
         (["main/db-1,db-2, db-3"], ""),
         (["main/db-1", "main/db-2,main/db-3", "db-2"], ""),
-        (["main/db-2"], "also runs in db-1 and db-3; remove any that is no node"),
+        (["main/db-2"], "same image (db-1 and db-3). Remove any that are not part"),
     ],
 )
 def test_one_service_for_each_node_is_named_or_noticed(file, which, said):
@@ -98,7 +98,7 @@ def test_one_service_for_each_node_is_named_or_noticed(file, which, said):
 
 def test_a_sibling_that_was_left_out_is_mentioned(file):
     said = RollingAccount(*NODES, "db-4").init(file, "main/db-1,db-2,db-3")[1]
-    assert "also runs in db-4; add any that is a node" in said
+    assert "same image (db-4). Add any that are part" in said
     assert load(file).ecs_services == NODES
 
 
@@ -112,7 +112,7 @@ def test_the_functions_must_be_admitted_to_a_nodes_own_group(file):
     account.groups[group] = []
     account.network_of("db-2")["securityGroups"] = [group]
     found = failed(account.doctor(file))
-    assert f"2380 not into {group}" in found.pop("network/tasks ↔ tasks (db-2)")
+    assert f"2380 blocked inbound on {group}" in found.pop("network/tasks ↔ tasks (db-2)")
     assert (
         f'add "{group}" to adopt.other_security_groups' in found["network/functions → tasks (db-2)"]
     )
@@ -155,18 +155,18 @@ def test_a_condition_of_the_organisation_fails_no_check(file, needs, state):
 # fmt: off
 SPOILT = {
     # change, what init says and its exit code, the check that fails and its words
-    "two tasks": (second(desiredCount=2), "db-2 cannot be adopted as one of several services: it wants 2", 2, "deployment/tasks (db-2)", "desired count to 1"),
-    "a daemon": (second(schedulingStrategy="DAEMON"), "db-2 cannot be adopted: it is a daemon", 2, "deployment/scheduling (db-2)", "daemon"),
-    "no network": (lambda a: a.definitions["db-2"].update(networkMode="none"), "db-2 cannot be adopted: its network mode is none", 2, "service/task definition (db-2)", "none"),
+    "two tasks": (second(desiredCount=2), "db-2 cannot be adopted together with other services because its desired count is 2", 2, "deployment/tasks (db-2)", "desired count to 1"),
+    "a daemon": (second(schedulingStrategy="DAEMON"), "db-2 cannot be adopted: it uses the DAEMON scheduling", 2, "deployment/scheduling (db-2)", "daemon"),
+    "no network": (lambda a: a.definitions["db-2"].update(networkMode="none"), "db-2 cannot be adopted: it uses the none network mode", 2, "service/task definition (db-2)", "none"),
     "CodeDeploy": (second(deploymentController={"type": "CODE_DEPLOY"}), "db-2 cannot be adopted", 2, "service/controller (db-2)", 'engine = "codedeploy"'),
     "blue/green": (second(deploymentConfiguration={"strategy": "CANARY"}), "db-2 cannot be adopted", 2, "deployment/strategy (db-2)", 'engine = "ecs"'),
-    "in another cluster": (lambda a: a.services.pop("db-2"), "no service db-2 in the cluster main", 2, "service/service (db-2)", "one ECS cluster"),
+    "in another cluster": (lambda a: a.services.pop("db-2"), "db-2 was not found in ECS cluster main", 2, "service/service (db-2)", "the same ECS cluster"),
     "the usual percentages": (second(deploymentConfiguration={}), "db-2: minimumHealthyPercent 100 and maximumPercent 200", 0, "deployment/percentages (db-2)", "to 0 and maximumPercent to 100"),
     "no volume": (lambda a: a.definitions["db-2"].pop("volumes"), "", 0, "deployment/disk (db-2)", "can lose committed writes"),
     "another container": (lambda a: a.app_of("db-2").update(name="db"), "", 0, "service/container (db-2)", "cluster.other_containers"),
-    "another server": (lambda a: a.app_of("db-2").update(portMappings=[{"containerPort": 2181}]), "", 0, "Raft/server (db-2)", "maps 2181, and not etcd's 2379"),
+    "another server": (lambda a: a.app_of("db-2").update(portMappings=[{"containerPort": 2181}]), "", 0, "Raft/server (db-2)", "(2181) don't include etcd port 2379"),
     "two on Spot": (lambda a: [a.services[one].update(capacityProviderStrategy=SPOT) for one in NODES[1:]], "", 0, "voters/Spot", "db-2, db-3"),
-    "scaled to zero": (lambda a: schedule(a, NIGHTLY, MaxCapacity=0), "", 0, "voters/scheduled scaling", "its node needs 1"),
+    "scaled to zero": (lambda a: schedule(a, NIGHTLY, MaxCapacity=0), "", 0, "voters/scheduled scaling", "each node's service needs 1 task"),
 }
 # fmt: on
 
@@ -188,9 +188,9 @@ def test_what_is_in_the_way_is_named_with_its_service(file, what):
 @pytest.mark.parametrize(
     ("which", "says"),
     [
-        ("main/db-1,other/db-2", "other/db-2 is not in the cluster of main/db-1"),
-        ("db-1,main/db-2", "'db-1' is not CLUSTER/SERVICE"),
-        (",", "',' is not CLUSTER/SERVICE"),
+        ("main/db-1,other/db-2", "other/db-2 and main/db-1 are in different ECS clusters"),
+        ("db-1,main/db-2", "invalid service 'db-1'. Use CLUSTER/SERVICE"),
+        (",", "invalid service ','. Use CLUSTER/SERVICE"),
     ],
 )
 def test_the_services_must_be_of_one_cluster(file, which, says):
@@ -204,7 +204,7 @@ def test_an_unknown_server_without_a_volume_is_a_warning_in_the_brief_report(fil
     account.init(file, "main/db-1")
     file.write_text(file.read_text().replace('"etcd"', '"http"'))
     code, page, _ = run(account, file, "doctor")
-    assert (code, "SKIP disk (db-3): WARNING: no volume outlives" in page) == (0, True)
+    assert (code, "SKIP disk (db-3): WARNING: there is no persistent volume" in page) == (0, True)
     assert "db-handover" not in page
 
 
@@ -214,7 +214,7 @@ def test_all_alarms_of_the_services_hold_between_nodes(file):
         watching = {"alarmNames": [*alarms], "enable": True, "rollback": True}
         account.services[name]["deploymentConfiguration"]["alarms"] = watching
     assert account.init(file, "main/db-1,db-2,db-3") == (0, "")
-    assert "there is no a, b, c, d, e" in failed(account.doctor(file))["deployment/alarms"]
+    assert "alarm not found: a, b, c, d, e" in failed(account.doctor(file))["deployment/alarms"]
 
 
 @pytest.mark.parametrize("names", [NODES, ("ledger",)])
@@ -316,7 +316,7 @@ def test_a_draft_always_loads(image, names, file):
 def test_static_members_in_one_service_do_not_pass_as_managed(file, container, is_static):
     account = RollingAccount("db")
     account.app_of("db").update(container)
-    assert ("seem static" in account.init(file, "main/db")[1]) is is_static
+    assert ("suggests static membership" in account.init(file, "main/db")[1]) is is_static
     assert ("Raft/membership" in failed(account.doctor(file))) is is_static
     file.write_text(f'{file.read_text()}\n[cluster]\nmembership = "managed"\n')
     assert "Raft/membership" not in account.doctor(file)

@@ -28,7 +28,7 @@ def test_one_is_saved_each_day_and_none_expires_while_they_fail(tmp_path):
         tasks = [*at.world.service.staying]
         wait_hours(at, 27)
         first, second = data.files
-        assert "snapshot the newest is 3 h old; one is saved daily." in at.run(0, "status")
+        assert "snapshot the latest is 3 h old (saved daily)." in at.run(0, "status")
         assert titles(at) == []
         data.refuses = True
         wait_hours(at, 24 * DAYS_KEPT)
@@ -93,10 +93,12 @@ def test_an_emptied_cluster_never_pushes_the_good_snapshot_out(tmp_path, then):
         at.wait(HOUR)
         kept, _, empty = data.files
         assert kept == good
-        assert "is kept: data may have been lost" in at.run(0, "status")
+        assert "will not expire, because data may have been lost" in at.run(0, "status")
         choice = f"--snapshot s3://snapshots/{good}"
         said = at.run(0, "recover")
-        assert all(text in said for text in (empty, "may be of an emptied cluster", choice))
+        assert all(
+            text in said for text in (empty, "may have been taken after data was lost", choice)
+        )
         assert f"aws s3 cp s3://snapshots/{good} snapshot.db" in at.run(0, f"recover {choice}")
 
 
@@ -128,10 +130,10 @@ def test_recover_prints_no_steps_for_a_sound_cluster_and_refuses_an_unknown_snap
         at.wait(60)
         restore = at.json(0, "recover")["byHand"]
         assert (restore["steps"], restore["cautions"]) == ([], [])
-        assert "is not known as a snapshot" in at.run(2, "recover --snapshot s3://snapshots/x")
+        assert "was not found among" in at.run(2, "recover --snapshot s3://snapshots/x")
         hang(at, "node-2", "node-3")
         at.wait(60)
-        assert "Restore only if the data are lost" in at.run(4, "recover")
+        assert "Restore a snapshot only if the data is lost" in at.run(4, "recover")
         at.world.watcher.wrong.clear()
 
 
@@ -141,7 +143,7 @@ def test_status_works_under_a_policy_that_cannot_list_the_bucket(tmp_path):
 
     with saving(tmp_path) as (at, _):
         at.world.aws.operations["s3"]["list_objects_v2"] = deny
-        assert "the caller needs s3:ListBucket" in at.run(0, "status")
+        assert "you need s3:ListBucket" in at.run(0, "status")
 
 
 def test_after_a_rollback_recover_offers_the_snapshot_from_before_the_bad_version(tmp_path):
@@ -165,10 +167,10 @@ def test_a_snapshot_that_waits_for_a_paused_deployment_says_so(tmp_path, monkeyp
         at.wait(5)
         at.run(0, "pause")
         at.wait(6100)
-        assert "waited for a deployment" in at.message(FAILED)
+        assert "A deployment delayed it" in at.message(FAILED)
         at.run(0, "resume --yes")
         at.until_ended()
-        assert "waited for a deployment" in at.run(0, "status")
+        assert "A deployment delayed it" in at.run(0, "status")
         at.until(lambda: sum(name.startswith("daily/") for name in data.files) == 2)
         at.wait(10)
         assert "FAILED" not in at.run(0, "status")

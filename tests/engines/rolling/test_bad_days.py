@@ -104,7 +104,7 @@ def test_the_first_node_leads_for_five_minutes_while_the_old_ones_are_a_quorum(c
     assert (progress["phase"], progress["rule"]) == ("baking", "baking")
     assert {(one["due"], one["rule"]) for one in progress["due"]} == {("outdated", "baking")}
     assert "phase baking now baking: " in at.run(0, "status")
-    assert re.search(r"baking: \S+ must vote .* waits \S+ \(baking\)", at.run(0, "plan"))
+    assert re.search(r"baking: \S+ is baking .* waits \S+ \(baking\)", at.run(0, "plan"))
     at.wait(240)
     assert at.world.cluster.leader == node(at, first).raft_id
     assert 2 * len(voters(at, ":11")) > len(at.world.cluster.voters())
@@ -213,7 +213,7 @@ def test_the_message_of_a_hold_says_what_is_down_now(cluster, shape):
     at.somebody_deploys()
     at.until_ended()
     said = at.message("held")
-    assert "2 of 3 voters are healthy: tolerance is 0" in said
+    assert "2 of 3 voters healthy (2 required)" in said
     assert ("node-2" in said) is (shape != "stop-first")
     assert "3 of 3" not in said
     assert at.json(1, "watch")["nodeByNode"]["phase"] == "held"
@@ -226,7 +226,7 @@ def test_the_picture_of_a_hold_and_of_its_rollback_has_the_guards_words(cluster)
     at = cluster("static,hold", "bad:crashes@0")
     at.somebody_deploys()
     at.until_ended()
-    assert "2 of 3 voters are healthy; tolerance is 0" in picture()
+    assert "2 of 3 voters healthy (2 required)" in picture()
     assert "…" not in picture().splitlines()[0], "a name that does not fit is left out"
     at.run(0, "stop --no-wait")
     at.wait(5)
@@ -243,7 +243,7 @@ def test_a_hold_removes_a_lost_voter_reports_that_and_gives_the_bad_version_no_v
     at.world.service.end(followers(at)[0], LOST)
     at.wait(610)
     assert (len(at.world.cluster.voters()), len(voters(at, ":12"))) == (2, bad)
-    assert "2 of 3 voters are healthy" in at.message("is not healthy")
+    assert "2 of 3 voters healthy" in at.message("is not healthy")
 
 
 def test_a_hold_repairs_what_the_old_version_can_repair(cluster):
@@ -283,7 +283,9 @@ def test_a_hold_is_rolled_back_before_ecs_lets_its_locks_run_out(cluster, shape)
     assert "12" in at.revisions()
     for _ in range(2):
         at.wait(3 * HOUR)
-    assert "was held, and is rolled back now: ECS does not renew" in at.message("cleaned up")
+    assert "was held, and is now rolling back because ECS is not renewing" in at.message(
+        "cleaned up"
+    )
     assert subjects(at)[-2:] == ["restored", "the guard works again"]
     assert subjects(at).count("the hold has ended") == 1
     assert at.revisions() == OLD
@@ -325,7 +327,7 @@ def test_a_service_that_is_gone_is_reported_and_the_others_stay_locked(cluster, 
     delete(at, "node-3")
     at.world.service.end(at.world.service.of("node-3")[0], LOST)
     at.wait(1200)
-    assert "The service node-3 is gone" in at.message("not guarded")
+    assert "ECS service node-3 no longer exists" in at.message("not guarded")
     for _ in range(5):
         at.wait(3 * HOUR)
     assert shortest_lock(at) > 35 * HOUR
@@ -336,7 +338,7 @@ def test_the_only_service_is_reported_as_gone_once_it_was_guarded(cluster):
     at.wait(610)
     delete(at, "sample")
     at.wait(1200)
-    assert "The service sample is gone" in at.message("not guarded")
+    assert "ECS service sample no longer exists" in at.message("not guarded")
 
 
 @pytest.mark.parametrize("broken", ["logs get_log_events", "ecs describe_services"])
@@ -399,14 +401,14 @@ def test_held_twins_cannot_be_resumed_and_stop_sets_the_percentages(cluster, per
     at.wait(60)
     at.until_ended()
     at.world.service.percent = dict.fromkeys(at.world.service.percent, percent)
-    assert "may form a second, empty cluster" in at.run(4, "resume --yes")
+    assert "could form a separate, empty cluster" in at.run(4, "resume --yes")
     assert at.json(0, "status")["cluster"]["decision"] == "abort"
     assert "Restored" in at.run(3, "stop")
     assert (set(at.world.service.percent.values()), at.revisions()) == ({(0, 100)}, OLD)
 
 
 OTHERS = {
-    "its id is two, not one": lambda report: replace(report, cluster="two"),
+    "the cluster ID is two instead of one": lambda report: replace(report, cluster="two"),
     "its log is shorter": lambda report: replace(report, last_index=5, applied_index=5),
 }
 
@@ -420,7 +422,7 @@ def test_another_cluster_is_not_taken_for_the_guarded_one_until_it_is_accepted(c
     change_reports(at, OTHERS[why])
     at.wait(640)
     for said in (at.message("not guarded"), at.run(4, "verify"), at.run(4, DEPLOY)):
-        assert f"is not the guarded one: {why}" in said
+        assert f"is not the one that the guard was protecting: {why}" in said
     at.run(0, "resume --accept-cluster --yes")
     at.wait(5)
     assert "Healthy" in at.run(0, "verify")
@@ -433,7 +435,9 @@ def test_no_task_is_released_for_another_cluster(cluster):
     old = voters(at)
     at.somebody_deploys()
     at.wait(120)
-    assert "is not the guarded one" in at.message("rolling back (ClusterUnsupported)")
+    assert "is not the one that the guard was protecting" in at.message(
+        "rolling back (ClusterUnsupported)"
+    )
     assert all(task.locked(at.world.hub.now) for task in old)
 
 
@@ -443,7 +447,7 @@ def test_a_record_that_cannot_be_read_is_reported(cluster):
     at.world.aws.tables.items["state"]["value"] = {"S": '{"record": {"id": 7}}'}
     at.wait(1000)
     for said in (at.message("not guarded"), at.run(0, "status")):
-        assert "the item state of the guard's table cannot be read (" in said
+        assert "cannot parse item state in the guard's DynamoDB table (" in said
         assert "id: expected str" in said
     del at.world.aws.tables.items["state"]  # as they advise
     at.run(0, "rollback --yes")

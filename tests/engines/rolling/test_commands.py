@@ -62,7 +62,7 @@ def test_plan_shows_what_a_loss_would_cost_and_status_why_a_voter_has_no_lock(cl
     assert re.search(r"release node-2 +LOST~ +0 wait +LOST", at.run(0, "plan"))
     at.run(0, f"{DEPLOY} --approval-at before-handover --wait-until handover-approval")
     at.world.service.tasks[0].locked_until, at.world.service.renews = None, False
-    assert "was released to be replaced" in " ".join(at.run(0, "status").split())
+    assert "the task is being replaced" in " ".join(at.run(0, "status").split())
 
 
 @pytest.mark.parametrize("shape", SHAPES)
@@ -93,24 +93,26 @@ def test_status_and_plan_work_at_every_moment_of_a_deployment(cluster, shape):
     at.run(0, f"{DEPLOY} --no-wait")
     at.until(lambda: at.world.first.state == "PollDeployment")
     while at.world.first.state == "PollDeployment":
-        assert "is under way" in at.run(0, "plan")
+        assert re.search(r"Deployment \S+ is in progress", at.run(0, "plan"))
         at.run(0, "status")
         at.wait(4)
         at.until(lambda: at.world.first.state in ("PollDeployment", "Deployed"))
-    assert "is under way: 1 of 3 nodes are replaced" in at.printed
-    assert "start again" not in " ".join(at.printed.split())  # a voter is down on purpose
+    assert "is in progress: 1 of 3 nodes replaced" in at.printed
+    assert "try again" not in " ".join(at.printed.split())  # a voter is down on purpose
 
 
 @BOTH
 def test_a_deployment_and_its_rollback(cluster, shape):
     at = cluster(shape)
-    assert "tolerance never below" in at.run(0, f"{DEPLOY} --dry-run")
+    assert "minimum fault tolerance" in at.run(0, f"{DEPLOY} --dry-run")
     assert at.world.first.status == "NONE"
     assert len(set(re.findall(r"stage (\S+) done", at.run(0, DEPLOY)))) == 3
     assert "Now running: sample:12 (3 tasks)" in at.message("deployed")
     assert "sample:12 voter locked until" in at.run(0, "status")
     said = at.run(0, "rollback --yes")
-    assert ("node-2 gets sample:11 and node-3 gets sample:11" in said) is (shape == "static")
+    assert ("node-2 returns to sample:11 and node-3 returns to sample:11" in said) is (
+        shape == "static"
+    )
     assert at.revisions() == OLD
     assert at.run(0, "history").count("Deployed") == 2
 
@@ -123,7 +125,7 @@ def test_rollback_undoes_a_deployment_that_left_the_first_service_alone(cluster)
     at.until_ended()
     at.run(0, "replace node-3 --yes")
     assert sorted(at.revisions()) == ["12", "12", "13"]
-    assert "node-2 gets sample:12" in at.run(0, "rollback --yes")
+    assert "node-2 returns to sample:12" in at.run(0, "rollback --yes")
     assert at.revisions() == NEW
 
 
@@ -147,7 +149,7 @@ def test_stop_rolls_back_whoever_has_started_it(cluster, shape, ours):
 @BOTH
 def test_every_command_says_that_it_is_held_and_what_to_do(held, shape):
     at = held(shape)
-    ways = "or run `quorumshift stop` to roll it back, or `quorumshift resume` to go on"
+    ways = "run `quorumshift stop` to roll back, or run `quorumshift resume` to continue"
     for said in (
         at.message("held (DeploymentHeld)"),
         at.run(1, "watch"),
@@ -157,7 +159,7 @@ def test_every_command_says_that_it_is_held_and_what_to_do(held, shape):
     ):
         assert "an alarm fired: sample-5xx" in said
         assert ways in said
-    assert "the votes stay locked" in at.message("held")
+    assert "the voters remain locked" in at.message("held")
     serving = at.json(0, "status")["serving"]["taskDefinition"].rpartition("/")[2]
     assert f" revision {serving}, " in at.run(0, "status")
     assert "Held sample:12" in at.run(0, "history")
@@ -173,7 +175,7 @@ def test_stop_rolls_a_held_deployment_back_even_behind_a_refused_execution(held,
     at.until_ended()
     assert "Restored" in at.run(3, "stop")
     assert at.revisions() == OLD
-    assert "brings back the revisions from before" in at.message("started")
+    assert "is rolling back an unfinished deployment" in at.message("started")
     assert "quorumshift rollback" not in at.message("restored")
 
 
@@ -182,7 +184,7 @@ def test_a_second_stop_leaves_the_rollback_alone(held, shape):
     at = held(shape)
     at.run(0, "stop --no-wait")
     at.until(lambda: len([one for one in at.world.machines.all if "follow" in one]) == 2)
-    assert "is itself a rollback" in at.run(0, "stop --no-wait")
+    assert "is already a rollback" in at.run(0, "stop --no-wait")
     at.until_ended()
     assert at.revisions() == OLD
 
@@ -215,8 +217,8 @@ def test_approvals_hold_before_and_after_the_first_node(cluster, shape):
     at = cluster(shape)
     both = "--approval-at before-traffic --approval-at before-handover"
     said = at.run(0, f"{DEPLOY} {both} --wait-until approval")
-    assert "needed before the first node is replaced" in said
-    assert "waits for `quorumshift approve` or" in at.run(0, "status")
+    assert "required before the first node is replaced" in said
+    assert "waiting for `quorumshift approve` or" in at.run(0, "status")
     assert "the first node is replaced next" in at.run(0, "approve")
     at.run(0, "watch --wait-until handover-approval")
     assert "the other nodes are replaced" in at.message("waits for your approval")
@@ -263,7 +265,7 @@ def test_with_a_node_down_only_that_one_can_be_replaced(cluster):
     at = cluster("static", "freeze@0+9000#1")
     at.wait(5)
     (down,) = (row for row in at.json(0, "status")["nodes"] if row["service"] == "node-2")
-    assert "the cluster cannot spare it" in at.run(4, "replace node-3 --yes")
+    assert "stopping this node is not safe" in at.run(4, "replace node-3 --yes")
     assert at.world.first.status == "NONE"
     assert at.json(0, f"replace {down['address']} --yes")["ending"] == "replaced"
 
@@ -274,14 +276,14 @@ def test_a_request_cannot_restart_a_service_beside_a_held_deployment(held):
     at.world.machines.start("deploy", "unknown", '{"restart": "node-9"}')
     at.until_ended()
     assert "DeploymentActive" in at.run(4, "watch restart")
-    assert "must name one of cluster.services" in at.run(4, "watch unknown")
+    assert "must be one of cluster.services" in at.run(4, "watch unknown")
 
 
 def test_an_irreversible_deployment_is_not_stopped_after_its_last_old_voter(cluster):
     at = cluster("each-stop-first")
     at.run(0, f"{DEPLOY} --irreversible --no-wait")
     at.until(lambda: "11" not in at.revisions())
-    assert "cannot be undone any more" in at.run(0, "stop")
+    assert "can no longer be rolled back" in at.run(0, "stop")
     assert at.revisions() == NEW
 
 
@@ -301,8 +303,8 @@ def test_a_freeze_holds_and_says_that_it_ends_by_itself(cluster, monkeypatch):
         monkeypatch.setenv(name, value)
     at.somebody_deploys()
     at.until_ended()
-    assert "it goes on when the freeze ends" in at.message("held")
-    assert "--override-freeze WHY goes on" in at.run(4, "resume --yes")
+    assert "freeze to end (the deployment continues automatically)" in at.message("held")
+    assert "to continue anyway, add --override-freeze WHY" in at.run(4, "resume --yes")
     at.run(0, "resume --yes --override-freeze urgent")
     monkeypatch.undo()
 
@@ -312,12 +314,12 @@ def test_a_freeze_holds_and_says_that_it_ends_by_itself(cluster, monkeypatch):
     [
         (2, f"{DEPLOY} --wait-until Install", "has no such stage"),
         (2, "watch --wait-until Install", "has no such stage"),
-        (2, f"{DEPLOY} --deployment-config canary:10%/5m", "must be left out"),
-        (2, "rollback --now --yes", "nothing makes it faster"),
-        (2, "plan --goal blue", "has one goal"),
-        (2, "plan --observation seen.json", "an observation lacks them"),
-        (2, "plan --deployment r-1", "r-1 is not under way"),
-        (2, "resume", "there is no terminal"),
+        (2, f"{DEPLOY} --deployment-config canary:10%/5m", "must be omitted"),
+        (2, "rollback --now --yes", "cannot be sped up"),
+        (2, "plan --goal blue", "--goal applies only to blue/green"),
+        (2, "plan --observation seen.json", "the file lacks the ECS service data"),
+        (2, "plan --deployment r-1", "r-1 is not in progress"),
+        (2, "resume", "without a terminal"),
     ],
 )
 def test_what_cannot_apply_is_refused_before_anything_changes(cluster, code, line, why):
@@ -329,7 +331,7 @@ def test_what_cannot_apply_is_refused_before_anything_changes(cluster, code, lin
 
 def test_resume_is_only_for_rolling_deployments(capsys):
     assert main(["resume", "--yes", "--config", str(ETCD.configuration)]) == 2
-    assert "only a rolling deployment is held" in capsys.readouterr().err
+    assert "applies only to rolling deployments" in capsys.readouterr().err
 
 
 def rolled_back_after_a_node(at):
@@ -345,7 +347,7 @@ def test_the_picture_and_the_summary_show_the_nodes_and_the_steps(cluster, shape
     events, running = at.history(), {**described, "status": "RUNNING", "stopDate": None}
     pictures = [drawn(seen(told(running, events[:end]))) for end in range(2, len(events), 4)]
     new = "node-2" if shape == "static" else "arn:10.1.0.1"
-    for part in (f"✔ {new}", "waits for `quorumshift approve`", "to replace", f"lock {new}"):
+    for part in (f"✔ {new}", "Waiting for `quorumshift approve`", "to replace", f"lock {new}"):
         assert any(part in picture for picture in pictures), part
     whole = told(described, events)
     assert "again" not in "".join(one for one in whole.lines if one.startswith("raft"))

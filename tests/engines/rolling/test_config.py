@@ -55,27 +55,37 @@ def test_a_file_needs_nothing_about_a_load_balancer(file, keys, caplog):
 @pytest.mark.parametrize(
     ("key", "value", "beside", "says"),
     [
-        ("deployment.config", "all-at-once", {}, "shifts no traffic"),
-        ("deployment.termination_wait_minutes", 5, {}, "as soon as its lock is released"),
-        ("raft.snapshot_daily", True, {}, "needs raft.snapshot_days"),
+        ("deployment.config", "all-at-once", {}, "don't shift traffic"),
+        ("deployment.termination_wait_minutes", 5, {}, "as soon as it is unlocked"),
+        ("raft.snapshot_daily", True, {}, "requires raft.snapshot_days"),
         ("raft.bake_before_majority", True, {}, "before-handover"),
-        ("load_balancer.plain_http", True, {}, "no load balancer"),
-        ("adopt.blue_target_group", GROUP, {}, "no load balancer"),
-        ("adopt.vpc_ranges", RANGES, {}, "chooses who reaches the tasks"),
-        ("adopt.other_roles", ["arn:aws:iam::111122223333:role/a"], {}, "needs cluster.services"),
+        ("load_balancer.plain_http", True, {}, "doesn't use a load balancer"),
+        ("adopt.blue_target_group", GROUP, {}, "doesn't use a load balancer"),
+        ("adopt.vpc_ranges", RANGES, {}, "control access to the tasks"),
+        (
+            "adopt.other_roles",
+            ["arn:aws:iam::111122223333:role/a"],
+            {},
+            "requires cluster.services",
+        ),
         ("trial.requests", 10, {}, "no test traffic"),
         ("alarms.failed_percent", 1, {}, "only alarms.own"),
         ("names.application", "shop", {}, "CodeDeploy"),
         ("raft.voters", "odd", PER_NODE, "with static membership"),
-        ("raft.bootstrap_port", 7, PER_NODE | {"cluster.membership": "static"}, "a new id"),
+        ("raft.bootstrap_port", 7, PER_NODE | {"cluster.membership": "static"}, "new member IDs"),
         ("deployment.deadline_minutes", 721, {}, "at most 720"),
         ("deployment.node_minutes", 181, {}, "at most deployment.deadline_minutes (180)"),
         ("raft.reconcile", False, {}, "must be true"),
-        ("cluster.membership", "static", {}, "needs cluster.services"),
-        ("cluster.services", ["n1", "n2"], {}, "it has 2"),
-        ("cluster.services", ["n1", "n2", "other/n3"], {}, "a service of names.cluster"),
+        ("cluster.membership", "static", {}, "requires cluster.services"),
+        ("cluster.services", ["n1", "n2"], {}, "but lists 2"),
+        ("cluster.services", ["n1", "n2", "other/n3"], {}, "an ECS service name"),
         ("cluster.services", ["n1", "n2", "n1"], {}, "n1"),
-        ("cluster.services", ["n1", "n2", "n3"], {"adopt.service": False}, "needs adopt.service"),
+        (
+            "cluster.services",
+            ["n1", "n2", "n3"],
+            {"adopt.service": False},
+            "requires adopt.service",
+        ),
         ("cluster.services", [one * 255 for one in "abcde"], {"service.desired_count": 5}, "1,200"),
         ("names.service", "n4", PER_NODE, "one of cluster.services"),
     ],
@@ -91,8 +101,8 @@ def test_an_api_that_can_only_be_read_needs_static_membership(file, name):
     file.write_text(ONE_SERVICE + (EXAMPLES / f"{name}.toml").read_text())
     keys = PER_NODE | {"raft.without": ["transfer"]}
     assert load(file, keys).membership == "static"
-    assert "needs static membership" in refusal(file, keys | {"cluster.membership": "managed"})
-    assert "needs static membership" in refusal(file)
+    assert "requires static membership" in refusal(file, keys | {"cluster.membership": "managed"})
+    assert "requires static membership" in refusal(file)
 
 
 def test_a_missing_transfer_must_be_declared(file):
@@ -104,16 +114,19 @@ def test_a_kind_that_can_only_be_read_needs_static_membership(file, monkeypatch)
     kind = registry.server_kind("etcd")
     monkeypatch.setattr(kind, "full_capabilities", replace(kind.full_capabilities, removal=False))
     assert load(file, PER_NODE).membership == "static"
-    assert 'raft.dialect "etcd" can only be read' in refusal(file)
+    assert 'raft.dialect "etcd" does not support membership changes' in refusal(file)
 
 
 @pytest.mark.parametrize(
     ("keys", "said"),
     [
-        ({"notifications.topic": "arn:aws:sns:us-east-1:111122223333:alerts"}, "not its ARN"),
+        ({"notifications.topic": "arn:aws:sns:us-east-1:111122223333:alerts"}, "not the ARN"),
         ({"notifications.topic": "alerts.fifo"}, "a standard SNS topic"),
-        ({"notifications.topic": "ledger-deployments"}, "the guard's own topic"),
-        ({"notifications.email": "ada@example.com"}, "adds no subscriber"),
+        ({"notifications.topic": "ledger-deployments"}, "the topic that the guard created"),
+        (
+            {"notifications.email": "ada@example.com"},
+            "doesn't manage your topic or its subscribers",
+        ),
     ],
 )
 def test_a_topic_of_the_team_is_refused(file, keys, said):

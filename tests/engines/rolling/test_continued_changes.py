@@ -87,7 +87,7 @@ def test_a_withdrawal_is_only_reported_if_ecs_keeps_the_old_tasks(ecs, is_report
     with terminal(f"static,outside,asks{ecs}", tmp_path, "expire@0") as at:
         at.world.deploy_as_team()
         until_message(at, "held")
-        assert ("is withdrawn from" in at.message("held")) is is_reported
+        assert ("was withdrawn from" in at.message("held")) is is_reported
         at.wait(1700)
         assert at.world.cluster.has_quorum()
         assert subjects(at).count("waits for your approval") == 1
@@ -116,5 +116,7 @@ def test_rollback_lists_the_services_that_it_leaves_alone(tmp_path):
     with terminal("static,outside,unbaked", tmp_path, "chain@0+5#1") as at:
         at.world.deploy_as_team()
         until_message(at, "deployed in part")
-        assert "no restart of node-2 and node-3" in at.run(0, "rollback --yes")
-        assert "did not change node-2 and node-3" in at.message("deployed")
+        assert "node-2 and node-3 will not be restarted" in at.run(0, "rollback --yes")
+        assert "skipped node-2 and node-3, which the last deployment did not change" in at.message(
+            "deployed"
+        )

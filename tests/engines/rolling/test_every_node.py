@@ -11,7 +11,7 @@ from tests.engines.rolling.terminal import terminal
 pytestmark = pytest.mark.extended
 
 DEBUG = {"level": "debug"}
-ONLY_THE_FIRST = "only node-1 gets the new settings, and not node-2 and node-3: app.dockerLabels"
+ONLY_THE_FIRST = "the new settings apply only to node-1, not to node-2 and node-3: app.dockerLabels"
 
 
 @pytest.fixture
@@ -39,7 +39,7 @@ def test_an_old_request_changes_one_node_and_its_warning_leads_to_all(at):
     assert ONLY_THE_FIRST in at.run(0, f"{deploy} --dry-run")
     assert ONLY_THE_FIRST in at.json(0, deploy)["revision"]["warnings"][0]
     assert labels(at) == [DEBUG, {}, {}]
-    assert "only node-1" not in at.run(0, "rollback --yes")
+    assert "only to node-1" not in at.run(0, "rollback --yes")
     assert "CAUTION" not in at.run(0, f"{deploy} --every-node")
     assert labels(at) == [DEBUG] * 3
 
@@ -51,7 +51,7 @@ def test_a_file_reaches_every_node_and_a_rollback_undoes_it(at, tmp_path):
     del described["volumes"]
     (file := tmp_path / "node.json").write_text(json.dumps(described))
     said = at.run(0, f"deploy --yes --task-definition {file} --every-node")
-    assert "node-2 and node-3 get this image, and the same changes" in said
+    assert "the same image and changes will be applied to node-2 and node-3" in said
     assert labels(at) == [DEBUG] * 3
     at.run(0, "rollback --yes")
     assert labels(at) == [{}] * 3
@@ -60,7 +60,7 @@ def test_a_file_reaches_every_node_and_a_rollback_undoes_it(at, tmp_path):
 def test_the_command_and_the_console_refuse_to_overwrite_a_nodes_own_setting(at):
     at.run(0, f"deploy --yes --task-definition {revision(at, DEBUG)}")
     other, tasks = revision(at, {"level": "trace"}), [*at.world.service.staying]
-    why = "app.dockerLabels.level is each node's own"
+    why = "app.dockerLabels.level is node-specific"
     assert why in at.run(4, f"deploy --yes --task-definition {other} --every-node")
     request = json.dumps({"taskDefinition": other, "everyNode": True})
     at.world.machines.start("deploy", "console", request)
@@ -83,9 +83,9 @@ def test_a_rollback_with_nothing_left_to_undo_advises_what_status_does(at):
     at.world.deeds.do(Fault("secret", 0, 150))
     deploy = f"deploy --yes --task-definition {revision(at, DEBUG)} --every-node"
     said = at.run(1, deploy)
-    assert "to roll it back" not in said
-    assert "Then deploy a fix in your usual way" in said
-    assert "Then deploy a fix in your usual way" in at.json(0, "status")["next"]
+    assert "to roll back" not in said
+    assert "Then deploy a fix with your usual tool" in said
+    assert "Then deploy a fix with your usual tool" in at.json(0, "status")["next"]
     at.wait(160)
     at.run(0, deploy)
     assert labels(at) == [DEBUG] * 3

@@ -45,13 +45,19 @@ def percentages(settings, tasks, low, high, **more):
         (MANAGED, 3, 100, 134, ""),
         (MANAGED, 3, 100, 133, "never ends .* to 100 and maximumPercent to 134"),
         (MANAGED, 3, 66, 100, ""),
-        (MANAGED, 3, 67, 100, "3 to 3 tasks; ECS can neither"),
+        (MANAGED, 3, 67, 100, "3 to 3 tasks; ECS cannot start or stop"),
         (SELF_VOTING, 3, 100, 166, ""),
-        (SELF_VOTING, 3, 100, 167, "vote by themselves.* to 100 and maximumPercent to 134"),
+        (
+            SELF_VOTING,
+            3,
+            100,
+            167,
+            "become voters automatically.* to 100 and maximumPercent to 134",
+        ),
         (replace(MANAGED, services=NODES), 1, 100, 200, ""),
         (replace(SELF_VOTING, services=NODES), 1, 100, 200, "to 0 and maximumPercent to 100"),
         (STATIC, 1, 0, 199, ""),
-        (STATIC, 1, 0, 200, "under the same id .* to 0 and maximumPercent to 100;"),
+        (STATIC, 1, 0, 200, "with the same member ID .* to 0 and maximumPercent to 100;"),
         (STATIC, 1, 1, 100, "never ends .* to 0 and maximumPercent to 100;"),
     ],
 )
@@ -142,7 +148,7 @@ def test_doctor_names_a_voter_of_no_service():
     first, *rest = seen.nodes
     assert raft_fails(seen) == {}
     outside = replace(seen, nodes=(replace(first, task=None), *rest))
-    assert raft_fails(outside)["members"] == f"{first.address} votes, and is no task of app"
+    assert raft_fails(outside)["members"] == f"found voters running outside app: {first.address}"
     stopped = replace(seen, nodes=(replace(first, task=None, report=None), *rest))
     assert "members" not in raft_fails(stopped)
     assert "members" in raft_fails(replace(stopped, desired=2))
@@ -152,4 +158,4 @@ def test_doctor_names_a_server_that_cannot_be_read():
     seen = cluster()
     mute = (replace(one, raft_id=None, report=None, role=RaftRole.NON_MEMBER) for one in seen.nodes)
     found = raft_fails(replace(seen, nodes=tuple(mute), membership=Membership.UNKNOWN))
-    assert found["server"] == "no task answers as etcd on port 2379"
+    assert found["server"] == "no task responded to etcd requests on port 2379"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.crash.faults import Fault
@@ -104,9 +106,11 @@ def test_no_node_is_given_up_for_an_image_that_the_registry_has_lost(cluster, sh
     at = cluster(f"{shape},outside,tagged", "bad:alarm@0")
     at.world.aws.source.deleted.add(DIGEST)
     deploys(at, "one")
-    assert "the registry no longer has the image" in at.message("held")
+    assert "is no longer in the registry" in at.message("held")
     assert len(voters(at)) == 3
-    assert "was not stopped, because the registry no longer has" in at.run(0, "stop")
+    assert re.search(
+        r"not stopped because image .+ is no longer in the registry", at.run(0, "stop")
+    )
     at.world.aws.source.deleted.clear()
     at.run(0, "stop --no-wait")
     at.until(lambda: digests(at) == [DIGEST] * 3)
@@ -159,7 +163,7 @@ def test_a_converted_volume_is_not_given_to_the_old_version(cluster):
     at = cluster("static,outside,one-way", "bad:alarm@0")
     deploys(at, "one")
     said = at.message("held")
-    assert "It is not rolled back, because the new version has opened the volume of" in said
+    assert "was not rolled back because the new version has already opened the volume" in said
     assert "was not stopped" in at.run(0, "stop")
     assert sorted(at.revisions()) == ["11", "11", "12"]
     assert len(voters(at)) == 3
@@ -252,8 +256,8 @@ def test_nor_does_stop(cluster, shape):
         at.world.calls.outage(api, HOUR)
     began = at.world.hub.now
     said = at.run(0, "status")
-    assert "3 of 3 voters are healthy" in said or "4 of 4 voters are healthy" in said
-    assert "goes by ECS and the executions, because the DynamoDB table" in said
+    assert "3 of 3 voters healthy" in said or "4 of 4 voters healthy" in said
+    assert "from ECS and Step Functions instead, because the DynamoDB table" in said
     at.run(0, "stop --no-wait")
     at.until(lambda: at.revisions() == OLD and len(at.world.watcher.locked()) == 3)
     assert at.world.hub.now - began < 900

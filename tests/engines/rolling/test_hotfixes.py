@@ -169,7 +169,7 @@ def test_wait_leaves_the_queue_in_an_outage(tmp_path, monkeypatch):
         world.update_all(OLD)
         at.wait(10)
         ran = install_tool(at, monkeypatch, lambda: world.update_all(world.register("fix")))
-        assert "starts now" in at.run(0, "wait apply")
+        assert "will start without waiting" in at.run(0, "wait apply")
         assert (ran, at.revisions()) == (["RUNNING"], ["12"] * 3)
         world.watcher.wrong.clear()  # the outage came first
 

@@ -133,7 +133,7 @@ def test_instances_that_drain_together_lose_their_nodes_in_turn(cluster, shape):
     until_replaced(at, drained)
     assert (at.world.hub.now - at.world.began < HOUR / 2, len(executions(at))) == (True, 2)
     assert stays in voters(at)
-    assert "AWS drains the instance of" in at.message("deployed")
+    assert "AWS is draining the instance that hosts" in at.message("deployed")
 
 
 def test_in_one_service_the_drained_node_goes_first_even_if_it_leads(cluster):
@@ -170,7 +170,7 @@ def test_an_approval_is_awaited_until_two_days_before_the_date(cluster):
     announce(at, 49 * HOUR)
     at.wait(HOUR - 60)
     assert (executions(at), subjects(at)) == ([], [WAITS])
-    assert "the replacement begins at 2027-01-15 09:00 UTC" in at.message(WAITS)
+    assert "replacement starts automatically at 2027-01-15 09:00 UTC" in at.message(WAITS)
     assert "may stop them from 2027-01-17 09:00 UTC. approval:" in at.run(0, "status")
     assert [one["due"] for one in at.json(0, "status")["due"]["nodes"]] == ["retiring"] * 3
     until_replaced(at, first)
@@ -237,7 +237,7 @@ def test_a_replacement_that_fails_stops_and_is_tried_again_after_an_hour(cluster
     service.bad.clear()
     at.wait(HOUR - 60)
     assert len(executions(at)) == 1
-    assert "did not succeed" in at.message(WAITS)
+    assert "The last replacement failed" in at.message(WAITS)
     until_replaced(at, first)
 
 

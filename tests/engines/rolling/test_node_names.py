@@ -59,7 +59,9 @@ def test_verify_needs_no_more_than_its_function(tmp_path, monkeypatch):
         assert "voters node-1, node-2, node-3; leader node-" in at.run(0, "verify")
         assert at.json(0, "verify")["evidence"]["voters"][0] == "10.0.0.1"
         monkeypatch.setattr("quorumshift.cli.guard_views.with_services", denied)
-        assert re.search(r"names are not known: .* voters 10\.0\.0\.1", at.run(0, "verify"))
+        assert re.search(
+            r"Could not look up the node names: .* voters 10\.0\.0\.1", at.run(0, "verify")
+        )
 
 
 def test_in_one_service_status_and_plan_name_a_node_after_its_task(tmp_path):
@@ -73,7 +75,7 @@ def test_in_one_service_status_and_plan_name_a_node_after_its_task(tmp_path):
 
 def test_a_number_from_blue_green_needs_the_operator_to_confirm_the_node(tmp_path, monkeypatch):
     with terminal("static", tmp_path) as at:
-        assert "passes from node to node" in at.run(2, "replace b2 --yes")
+        assert "may now refer to a different node" in at.run(2, "replace b2 --yes")
         asked = []
         monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
         monkeypatch.setattr("tests.engines.rolling.terminal._Stream.isatty", lambda _: True)
@@ -85,7 +87,7 @@ def test_a_number_from_blue_green_needs_the_operator_to_confirm_the_node(tmp_pat
 def test_a_service_with_the_id_of_a_task_is_a_name_only_if_the_task_is_its_own(tmp_path):
     with terminal("static", tmp_path) as at:
         task = at.json(0, "status")["nodes"][1]["task"].rpartition("/")[2]
-        assert "there is no node" in at.run(2, f"replace node-1/{task} --yes")
+        assert f"node node-1/{task} not found" in at.run(2, f"replace node-1/{task} --yes")
         assert "The service node-2 has a new task" in at.run(0, f"replace node-2/{task} --yes")
 
 
@@ -139,7 +141,7 @@ def test_every_view_blames_the_node_that_has_crashed(tmp_path):
         assert subject == "shop: rolled back: node-2 failed (VoterCrashed)"
         happened, serves, then, *_ = message.splitlines()
         assert happened.startswith("Rolled back (VoterCrashed): a new task of node-2 stopped")
-        assert serves.startswith("The cluster serves.")
+        assert serves.startswith("The cluster is available.")
         assert re.match(r"Next: .*`quorumshift report --guard shop --region us-east-1`", then)
         assert "ECS cluster: sample-cluster" in message
         assert not re.search(r"Node \d|\b[bgx]\d\b", f"{watched} {message} {at.run(0, 'history')}")
@@ -150,7 +152,7 @@ def test_every_view_blames_the_node_that_has_crashed(tmp_path):
 def test_the_timeline_calls_no_node_by_its_address(shape, faults, code, tmp_path):
     with terminal(shape, tmp_path, faults) as at:
         watched = at.run(code, f"deploy --image sha256:{'a' * 64} --yes")
-        assert len(re.findall(r"voters are healthy under", watched)) >= 2
+        assert len(re.findall(r"voters are healthy \(leader", watched)) >= 2
         assert re.findall(r".{40}(?<!arn:)\b10\.\d+\.\d+\.\d+", watched) == []
 
 

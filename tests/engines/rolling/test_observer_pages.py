@@ -59,7 +59,7 @@ def test_a_version_that_keeps_crashing_pages_after_five_minutes_and_is_in_the_re
         assert at.message("not healthy").startswith("Not serving: node-1.")
         at.until(lambda: "observed a deployment" in titles(at))
         assert "A new task failed in node-1." in at.message("observed")
-        assert "would have waited for node-1 to be healthy" in at.message("observed")
+        assert "would have waited for node-1 to become healthy" in at.message("observed")
 
 
 @pytest.mark.slow
@@ -82,12 +82,12 @@ def test_an_election_is_no_outage_and_status_shows_the_deployment_meanwhile(tmp_
             service.update(name, revision)
             at.wait(60)
             assert at.json(0, "status")["observing"][-1] == name
-            assert "deployment under way in node-1" in at.run(0, "status")
+            assert "deployment in progress in node-1" in at.run(0, "status")
             at.until(lambda name=name: service.is_stable(name))
         at.until(lambda: titles(at))
         assert titles(at) == ["observed a deployment"]
-        assert "but none was seen lost" in at.message("observed")
-        assert "none is under way" in at.run(0, "status")
+        assert "but no loss was observed" in at.message("observed")
+        assert "none in progress" in at.run(0, "status")
         at.world.watcher.wrong.clear()
 
 

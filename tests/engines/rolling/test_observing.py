@@ -27,6 +27,8 @@ from tests.synthesized import ROLLING
 
 pytestmark = pytest.mark.extended
 
+WAITS = "for node-1 before replacing node-2; for node-1 and node-2 before replacing node-3"
+
 
 def day(shape, faults=""):
     world = ObservedWorld(read(faults, KINDS), engine=f"rolling:{shape},outside")
@@ -59,16 +61,16 @@ def mend(at):
 def test_the_report_has_the_nodes_the_true_outage_and_where_a_guard_would_have_waited():
     world = day("static")
     (report,) = world.reports
-    assert "3 of 3 nodes were down together" in report
-    assert "before node-2 for node-1; before node-3 for node-1 and node-2; 300 s after" in report
+    assert "3 of 3 nodes were down at the same time" in report
+    assert f"{WAITS}; 300 s for the first new node to bake" in report
     assert 0 < world.watcher.down_seconds - 8 <= world.claimed_seconds
     assert {execution.status for execution in world.machines.all.values()} == {"SUCCEEDED"}
 
 
 def test_a_deployment_that_was_over_before_the_first_observation_gets_no_verdict():
     (report,) = day("static,deaf").reports
-    assert "was over at the first observation" in report
-    assert "It is not known how many nodes were down, or whether the quorum held" in report
+    assert "had already finished when the guard first polled" in report
+    assert "cannot tell how many nodes were down or whether the quorum was lost" in report
 
 
 def test_the_timestamps_of_ecs_prove_an_outage_that_no_observation_saw(monkeypatch):
@@ -84,9 +86,9 @@ def test_the_timestamps_of_ecs_prove_an_outage_that_no_observation_saw(monkeypat
     monkeypatch.setattr(RollingAws, "_task", with_times)
     world = day("static,deaf")
     (report,) = world.reports
-    assert "3 of 3 nodes were down together" in report
-    assert "before node-2 for node-1; before node-3 for node-1 and node-2" in report
-    assert "only ECS's timestamps tell" in report
+    assert "3 of 3 nodes were down at the same time" in report
+    assert WAITS in report
+    assert "were reconstructed from ECS timestamps" in report
     assert world.claimed_seconds > 0
 
 
@@ -100,9 +102,9 @@ def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_out
         assert titles(at) == ["observed a deployment"]
         report = at.json(0, "status")["observed"]
         assert report in at.message("observed")
-        assert "No two nodes were seen down together" in report
+        assert "At most one node was observed down at a time" in report
         assert "NO QUORUM" not in report
-        assert "before node" not in report
+        assert "before replacing node" not in report
 
 
 @pytest.mark.slow
@@ -110,11 +112,11 @@ def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_out
     ("shape", "faults", "said"),
     [
         ("static", "bad:crashes@0", "has NOT settled"),
-        ("static", "outage:dynamodb@70+200", "s later on"),
+        ("static", "outage:dynamodb@70+200", "s during the deployment"),
         ("static", "outage:sns@0+400", "NO QUORUM"),
-        ("static", "twins@30", "under the same id"),
-        ("static,declared", "", "does not tell whether it had a quorum"),
-        ("pool,declared", "", "does not tell whether it had a quorum"),
+        ("static", "twins@30", "with the same member ID"),
+        ("static,declared", "", "does not report its quorum status"),
+        ("pool,declared", "", "does not report its quorum status"),
         ("double", "", "has NOT settled"),
         ("each-joining", "", "would have waited"),
     ],
@@ -157,7 +159,7 @@ def test_a_retirement_is_reported_once_and_is_over_when_the_team_has_deployed(tm
     with observed(tmp_path, "retire@0+604800") as at:
         at.wait(1300)
         assert len(titles(at)) == 1
-        assert "restart them yourself" in at.message("must be replaced")
+        assert "restart these nodes yourself" in at.message("must be replaced")
         assert not at.world.machines.all
         at.world.update_all(at.world.register(FIRST))
         at.wait(900)
@@ -172,7 +174,7 @@ def test_each_command_that_would_act_refuses_and_the_others_work(tmp_path):
     )
     with observed(tmp_path) as at:
         for line in acting:
-            assert "this guard only observes" in at.run(4, line)
+            assert "guard is in observe-only mode" in at.run(4, line)
         assert not at.world.machines.all
         assert not (tmp_path / "deployed").exists()
         assert at.run(0, "status").startswith(f"guard {NOT_GUARDED}")
@@ -180,7 +182,7 @@ def test_each_command_that_would_act_refuses_and_the_others_work(tmp_path):
         assert "Healthy" in at.run(0, "verify")
         at.world.update_all(at.world.register(FIRST))
         at.wait(5)
-        assert "keep ECS waiting" not in at.run(0, "status")
+        assert "ECS cannot stop the locked tasks" not in at.run(0, "status")
         assert not any(call.operation == "compare" for call in at.world.calls.made)
 
 
@@ -190,8 +192,8 @@ def test_an_execution_from_the_console_the_action_or_a_schedule_changes_nothing(
         repair = at.world.machines.start(HANDOVER, "console", "{}")
         at.wait(120)
         assert (deploy.status, repair.status) == ("FAILED", "SUCCEEDED")
-        assert "this guard only observes" in deploy.ended.cause
-        assert "Nothing was touched" in at.message("failed")
+        assert "guard is in observe-only mode" in deploy.ended.cause
+        assert "Nothing was changed" in at.message("failed")
 
 
 def switch(at, *, observes):
@@ -242,7 +244,7 @@ def test_init_writes_the_key_and_a_file_without_it_stores_none(tmp_path):
 
 
 def test_a_file_that_observes_cannot_schedule_deployments():
-    with pytest.raises(InvalidConfiguration, match="such a guard deploys nothing"):
+    with pytest.raises(InvalidConfiguration, match="an observe-only guard doesn't deploy"):
         load(ROLLING, {"deployment.observe_only": True, "schedule.enabled": True})
 
 

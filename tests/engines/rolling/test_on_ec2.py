@@ -70,11 +70,11 @@ def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port,
     ("shape", "mode", "ports", "low", "said"),
     [
         ("static", "bridge", {2379: 0, 2380: 2380}, 0, ""),
-        ("static", "bridge", {2380: 2380}, 0, "no container maps 2379"),
+        ("static", "bridge", {2380: 2380}, 0, "no container maps port 2379"),
         ("static", "host", {}, 0, ""),
         ("double", "host", {}, 66, ""),
         ("double", "host", {}, 100, "minimumHealthyPercent to 66"),
-        ("double", "bridge", {2379: 2379, 2380: 0}, 66, "2380 has another port"),
+        ("double", "bridge", {2379: 2379, 2380: 0}, 66, "2380 maps to a different host port"),
     ],
 )
 def test_ports_with_which_no_node_could_be_replaced_are_named(shape, mode, ports, low, said):
@@ -127,5 +127,8 @@ def test_a_zone_that_the_locks_keep_crowded_gets_one_deployment(
     at.wait(2 * HOUR)
     assert len(executions(at)) == count
     if crowded:
-        assert "arn:10.0.0.1 and arn:10.0.0.2 share a zone" in at.world.first.given
+        assert (
+            "arn:10.0.0.1 and arn:10.0.0.2 are in the same Availability Zone"
+            in at.world.first.given
+        )
         assert at.world.first.ended.at == "Deployed"

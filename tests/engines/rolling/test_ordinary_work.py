@@ -1,6 +1,7 @@
 """What a team does besides good deployments, and how often the guard speaks. The commands and the
 functions are real, and AWS and the nodes are simulated."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -33,7 +34,7 @@ def test_a_version_that_was_rolled_back_twice_gets_no_node_until_resume(tmp_path
     with terminal(how, tmp_path, "bad:voter@0+8") as at:
         bad = at.world.register(FIRST)
         assert [bool(deploy(at, bad)) for _ in range(4)] == [True, True, False, False]
-        assert "its version was rolled back 2 times" in at.message("held")
+        assert "this version was already rolled back 2 times" in at.message("held")
         at.world.service.bad.clear()
         at.run(0, "resume --yes")
         assert subjects(at)[-1] == "deployed"
@@ -67,8 +68,10 @@ def test_the_voters_of_new_services_are_named_and_never_removed(tmp_path, how):
         at.wait(1300)
         assert len(cluster.voters()) == 5
         names = "node-4.sample.local and node-5" if how == "static" else "10.9.0.4 and 10.9.0.5"
-        assert f"No guarded service runs the voter {names}" in at.message("is not guarded")
-        assert "add the new services to cluster.services" in at.json(0, "status")["next"]
+        assert re.search(
+            rf"Voters? {names}\S* do(es)? not belong to a guarded", at.message("is not guarded")
+        )
+        assert "add their services to cluster.services" in at.json(0, "status")["next"]
 
 
 @pytest.mark.parametrize(("how", "left"), [("static,outside,sleeps", 0), ("static,outside", 3)])
@@ -133,7 +136,7 @@ def test_a_node_that_loads_for_longer_than_it_may_is_waited_for(tmp_path):
         world._observe = loading
         at.somebody_deploys()
         at.until_ended()
-        assert "raise deployment.node_minutes" in at.message("waits for a node that loads")
+        assert "increase deployment.node_minutes" in at.message("waits for a node that loads")
         assert (at.revisions(), len(world.service.stopped)) == (NEW, 3)
 
 

@@ -55,12 +55,12 @@ def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
     assert (cluster.revisions(), cluster.world.first.status) == (OLD, "RUNNING")
 
     said = cluster.run(0, f"{command} --yes --initiator kim --reason hung")
-    assert "ECS stops 2 of the 3 nodes at once" in said
-    assert "volumes that outlive their tasks" in said
+    assert "ECS will immediately stop 2 of the 3 nodes" in said
+    assert "data is on persistent volumes" in said
     cluster.wait(120)
     assert cluster.world.cluster.has_quorum()
-    assert "kim has unlocked node-1 and node-2 until" in cluster.message("nodes are unlocked")
-    assert cluster.run(0, "status").startswith("unlocked kim has unlocked node-1 and node-2")
+    assert "kim unlocked node-1 and node-2 until" in cluster.message("nodes are unlocked")
+    assert cluster.run(0, "status").startswith("unlocked kim unlocked node-1 and node-2")
     assert (locked(cluster), cluster.json(0, "status")["next"].split("`")[1]) == (
         ["node-3"],
         "quorumshift resume",
@@ -78,7 +78,7 @@ def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
 
 def test_all_nodes_may_restart_together(cluster):
     said = cluster.run(0, "unlock --all --for 20m --yes")
-    assert ("No deployment waits" in said, "volumes that outlive" in said) == (True, True)
+    assert ("No deployment is pending" in said, "persistent volumes" in said) == (True, True)
     cluster.wait(30)
     assert locked(cluster) == []
     cluster.somebody_deploys()
@@ -113,7 +113,7 @@ def test_it_needs_neither_the_table_nor_a_function_nor_a_node(cluster):
     cluster.world.calls.outage("lambda", 120)
     hang(cluster, "node-1", "node-2", "node-3")
     said = cluster.run(0, "unlock --all --yes")
-    assert "Only the services' tags say it" in said
+    assert "recorded only in the service tags" in said
     assert "within ten minutes" in said
     for task in cluster.world.service.tasks:
         cluster.world.cluster.at(task.address).up = True
@@ -137,20 +137,20 @@ def test_with_one_service_a_node_is_a_task_and_its_data_may_be_lost(tmp_path):
     with terminal("double", tmp_path) as at:
         at.world.hub.looks = lambda: None
         first, *_ = at.world.service.tasks
-        assert "start empty, and copy the data" in at.run(0, f"unlock {first.address} --yes")
+        assert "start empty and copy the data" in at.run(0, f"unlock {first.address} --yes")
         at.wait(700)
         assert [bool(task.locked_until) for task in at.world.service.tasks] == [False, True, True]
-        assert "DATA MAY BE LOST FOR GOOD" in at.run(0, "unlock --all --yes")
+        assert "DATA MAY BE PERMANENTLY LOST" in at.run(0, "unlock --all --yes")
         at.world.watcher.wrong.clear()
 
 
 @pytest.mark.parametrize(
     ("line", "said"),
     [
-        ("unlock --yes", "name some nodes, or write --all"),
-        ("unlock node-1 --all --yes", "name some nodes, or write --all"),
+        ("unlock --yes", "specify either the nodes to unlock or --all"),
+        ("unlock node-1 --all --yes", "specify either the nodes to unlock or --all"),
         ("unlock node-9 --yes", "some of: node-1, node-2, node-3"),
-        ("unlock --all --for 49h --yes", "at most 48h"),
+        ("unlock --all --for 49h --yes", "cannot exceed 48h"),
         ("unlock --all", "add --yes"),
     ],
 )
@@ -161,13 +161,13 @@ def test_bad_usage_releases_nothing(cluster, line, said):
 
 def test_a_pause_holds_the_next_node_for_longer_than_a_node_may_take(tmp_path):
     with terminal("static,outside,unbaked", tmp_path) as at:
-        assert "no deployment goes forward" in at.run(4, "pause")
+        assert "no deployment is rolling out" in at.run(4, "pause")
         at.somebody_deploys()
         at.until(lambda: "12" in at.revisions())
         at.json(0, "pause --initiator kim --reason lunch")
         at.wait(1000)
         assert sorted(at.revisions()) == ["11", "11", "12"]
-        assert "paused: kim (lunch) has paused it" in at.run(0, "status")
+        assert "paused: Paused by kim (lunch)" in at.run(0, "status")
         at.json(0, "resume")
         at.until_ended()
         assert at.revisions() == NEW
@@ -186,12 +186,12 @@ def test_at_its_deadline_a_paused_deployment_is_held(tmp_path):
 
 def test_one_rule_may_be_skipped_for_one_deployment(tmp_path):
     with terminal("static,outside", tmp_path) as at:
-        assert "no deployment is under way" in at.run(4, "resume --skip baking --yes")
+        assert "no deployment is in progress" in at.run(4, "resume --skip baking --yes")
         at.somebody_deploys()
         at.until(lambda: "12" in at.revisions())
         at.wait(60)
         began = at.world.hub.now
-        assert "may be on every node by then" in at.run(0, "resume --skip baking --yes")
+        assert "could reach every node first" in at.run(0, "resume --skip baking --yes")
         at.until_ended()
         assert (at.revisions(), at.world.hub.now - began < 200) == (NEW, True)
         assert at.world.watcher.wrong.pop("unbaked")
@@ -219,12 +219,14 @@ def test_a_lost_quorum_is_reported_within_a_minute_without_advice_that_would_ref
     hang(cluster, "node-1", "node-2")
     cluster.world.event("ECS Task State Change")
     cluster.wait(60)
-    assert "node-1 and node-2 do not report healthy" in cluster.message("has lost its quorum")
+    assert "node-1 and node-2 are unhealthy or unreachable" in cluster.message(
+        "has lost its quorum"
+    )
     cluster.wait(700)
     assert subjects(cluster).count("the Raft cluster has lost its quorum") == 1
     said = " ".join((cluster.run(0, "status"), *(text for *_, text in cluster.world.aws.messages)))
     assert "quorumshift recover" not in said
-    assert "not known: no task is healthy" in said
+    assert "unknown (no healthy tasks)" in said
 
 
 def test_wait_gives_up_after_its_timeout_and_the_deployment_goes_on(tmp_path, monkeypatch):
@@ -235,6 +237,6 @@ def test_wait_gives_up_after_its_timeout_and_the_deployment_goes_on(tmp_path, mo
             return type("Ran", (), {"returncode": 0})
 
         monkeypatch.setattr("quorumshift.cli.commands.wait.subprocess.run", deploy)
-        assert "--timeout has passed" in at.run(1, "wait --timeout 2m deploy")
+        assert "timed out (--timeout)" in at.run(1, "wait --timeout 2m deploy")
         at.until_ended()
         assert at.revisions() == NEW

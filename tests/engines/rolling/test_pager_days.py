@@ -23,7 +23,7 @@ def test_a_node_that_keeps_crashing_pages_once_although_it_is_mostly_up(tmp_path
         at.somebody_deploys()
         at.wait(1900)
         assert troubles(at) == ["unhealthy open"]
-        assert "The tasks of node-2 keep failing" in at.message("not healthy")
+        assert "Tasks keep failing in node-2" in at.message("not healthy")
         at.run(3, "stop")
         at.wait(600)
         assert troubles(at) == ["unhealthy open", "unhealthy over"]
@@ -41,7 +41,7 @@ def test_the_page_and_status_name_a_node_without_a_task_also_in_a_deployment(tmp
     with terminal("static,declared,outside", tmp_path, "zone@0+1700#1") as at:
         at.wait(1300)
         advice = at.json(0, "status")["next"]
-        assert "why node-2 lacks a task" in advice
+        assert "why node-2 is missing a task" in advice
         assert advice in at.message("not healthy")
         at.somebody_deploys()
         at.wait(60)
@@ -58,7 +58,7 @@ def test_an_unlock_does_not_hide_an_outage_of_other_nodes(tmp_path):
         hang(at, "node-1", "node-2")
         at.wait(700)
         advice = at.json(0, "status")["next"]
-        assert advice.startswith("read the logs of node-2, which you have not unlocked")
+        assert advice.startswith("check the logs for node-2 (still locked and not responding)")
         assert advice in at.message("")
         at.world.watcher.wrong.clear()
 
@@ -81,5 +81,5 @@ def test_an_observer_names_the_missing_node_and_claims_to_hold_none_back(tmp_pat
         at.wait(30)
         shown = at.run(0, "status")
         assert "Not serving: node-2" in shown
-        assert "released" not in shown
+        assert "is being replaced" not in shown
         at.world.watcher.wrong.clear()

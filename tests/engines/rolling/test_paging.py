@@ -69,7 +69,7 @@ def test_each_loss_of_the_quorum_pages_and_is_resolved(cluster, shape):
         wake(at, *tasks)
         at.wait(900)
         assert troubles(at) == ["outage open", "outage over"] * times
-        assert "The cluster serves. 3 of 3" in at.message("")
+        assert "The cluster is available. 3 of 3" in at.message("")
     at.world.watcher.wrong.clear()  # the test itself has taken the quorum
 
 
@@ -116,7 +116,7 @@ def test_after_a_late_failure_the_advice_has_its_reason_until_the_all_clear(clus
     at.wait(60)
     status = at.json(0, "status")
     assert (status["tolerance"], status["nextCommand"]) == (1, "quorumshift rollback")
-    assert re.search(rf"just after deployment \S+: {task.set.group} ", status["next"])
+    assert re.search(rf"Shortly after deployment \S+, {task.set.group} ", status["next"])
     at.until(lambda: len(troubles(at)) > 1)
     assert troubles(at) == ["failed-late open", "failed-late over"]
     assert at.json(0, "status")["next"] == "nothing"
@@ -145,7 +145,7 @@ def test_a_deleted_table_is_named_with_a_command_that_mends_it(cluster):
     at.world.update_all(at.world.register("first"))
     at.wait(1200)
     advice = at.json(0, "status")["next"]
-    assert "The guard's table is gone" in advice
+    assert "The guard's DynamoDB table is missing" in advice
     command = advice.split("`")[1]
     assert shlex.split(command)[:3] == ["aws", "dynamodb", "create-table"]
     assert command in at.message("is not guarded")

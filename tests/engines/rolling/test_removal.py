@@ -115,7 +115,7 @@ def test_deleting_the_stack_releases_our_locks_and_leaves_the_services_as_they_w
 
 
 def test_a_first_installation_fails_unless_the_nodes_answer(aws, engine, tmp_path):
-    with pytest.raises(ProvisionFailed, match=r"get no answer from 127\..* security group admits"):
+    with pytest.raises(ProvisionFailed, match=r"no response from 127\..* security group allows"):
         Guarded(aws, engine, tmp_path, "running")
 
 
@@ -143,7 +143,7 @@ def test_no_update_releases_a_lock_even_if_it_removes_the_resource(guarded):
         assert guarded.protected() == [True, True, True]
     group = f"/aws/lambda/{guarded.name}-release-locks"
     said = guarded.world.client("logs").filter_log_events(logGroupName=group)["events"]
-    assert sum("released 0 locks" in one["message"] for one in said) == 5  # two are checks
+    assert sum("Released 0 locks" in one["message"] for one in said) == 5  # two are checks
 
 
 def test_an_update_to_observing_fails_while_a_lock_of_ours_is_left(guarded):
@@ -164,7 +164,9 @@ def test_a_refused_release_fails_the_deletion_which_can_be_repeated(guarded):
     denied = {"Effect": "Deny", "Action": "ecs:UpdateTaskProtection", "Resource": "*"}
     document = json.dumps({"Version": "2012-10-17", "Statement": [denied]})
     iam.put_role_policy(**policy, PolicyDocument=document)
-    with pytest.raises(ClientError, match=r"locks were not released: .* Delete the stack again"):
+    with pytest.raises(
+        ClientError, match=r"Could not unlock the tasks: .* deleting the stack again"
+    ):
         guarded.stacks.delete_stack(StackName=guarded.stack)
     assert guarded.protected() == [True, True, True]
     iam.delete_role_policy(**policy)

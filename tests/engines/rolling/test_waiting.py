@@ -1,5 +1,6 @@
 """``quorumshift wait`` ends with the verdict on what its command has deployed."""
 
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -58,7 +59,7 @@ def test_an_earlier_rollback_does_not_count_if_nothing_is_deployed(tmp_path, mon
         applying(at, monkeypatch, deploys=False)
         assert at.json(0, "wait apply") == {"unchanged": True}
         applying(at, monkeypatch, deploys=False, code=7)
-        assert "apply ended with 7" in at.run(1, "wait apply")
+        assert "apply exited with code 7" in at.run(1, "wait apply")
         assert at.json(1, "wait apply") == {"unchanged": True, "toolExitCode": 7}
 
 
@@ -77,7 +78,7 @@ def test_a_tool_that_fails_still_gets_its_verdict(
         applying(at, monkeypatch, lasts=3, code=255)
         said = at.run(code, "wait apply")
     assert verdict in said
-    assert "quorumshift wait: apply ended with 255" in said
+    assert "quorumshift wait: apply exited with code 255" in said
 
 
 @pytest.mark.parametrize("code", [0, 7])
@@ -132,7 +133,7 @@ def test_a_loop_that_outlasts_the_rollback_is_red_and_its_fix_gets_in(apart, tmp
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     with terminal("static,outside,unbaked", tmp_path, "bad:crashes@0") as at:
         looping(FIRST, (0, 20, 400))
-        assert "is under way or held" in at.run(3, "wait apply")
+        assert "is still in progress or held" in at.run(3, "wait apply")
         at.wait(20)
         looping("fix", (0, apart, apart))
         at.run(0, "wait apply")
@@ -152,7 +153,9 @@ def test_a_version_that_an_operator_rolls_back_before_the_tool_ends_is_red(tmp_p
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     with terminal("static,unbaked", tmp_path) as at:
         monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=undone))
-        assert "has rolled back what follow-" in at.run(3, "wait apply")
+        assert re.search(
+            r"\(follow-.+\) succeeded, but .+ then rolled it back", at.run(3, "wait apply")
+        )
         assert at.revisions() == ["11"] * 3
         # A rollback that is the tool's whole job is a success.
         monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=rolling_back))

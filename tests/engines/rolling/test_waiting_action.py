@@ -80,7 +80,7 @@ def test_the_last_step_ends_as_wait_does(shape, faults, outcome, ends, tmp_path,
         assert job.step(wait="before") == (0, None)
         at.world.update_all(at.world.register(FIRST))
         assert job.step(wait="after", outcome=outcome) == ends
-        assert ("has the outcome failure" in job.log) == (outcome == "failure")
+        assert ("did not succeed (outcome: failure)" in job.log) == (outcome == "failure")
         assert ("::error" in job.log) == bool(ends[0])
 
 
@@ -119,7 +119,7 @@ def test_a_rerun_during_a_hold_is_red_soon_and_a_fix_is_waited_for(tmp_path, mon
 
 
 def test_a_guard_that_only_observes_fails_the_first_step(tmp_path, monkeypatch):
-    with terminal("double,observes", tmp_path) as at, pytest.raises(BadInput, match="observes"):
+    with terminal("double,observes", tmp_path) as at, pytest.raises(BadInput, match="observe-only"):
         Job(at, monkeypatch).step(wait="before")
 
 
@@ -127,20 +127,20 @@ def test_an_older_guard_fails_the_first_step_and_then_there_is_no_verdict(tmp_pa
     monkeypatch.setattr("tasks.rolling.observe.ACTIVITY_SINCE", "unknown to it")
     with terminal("double", tmp_path) as at:
         job = Job(at, monkeypatch)
-        with pytest.raises(BadInput, match="upgrade it"):
+        with pytest.raises(BadInput, match="Upgrade the guard"):
             job.step(wait="before")
-        with pytest.raises(BadInput, match="no step with wait: before"):
+        with pytest.raises(BadInput, match="requires a successful 'wait: before' step"):
             job.step(wait="after", outcome="success")
 
 
 @pytest.mark.parametrize(
     ("given", "why"),
     [
-        ({"wait": "true"}, "write before or after"),
+        ({"wait": "true"}, "use before or after"),
         ({"wait": "after"}, "steps.ID.outcome"),
-        ({"outcome": "success"}, "only for a step with wait: after"),
-        ({"wait": "before", "task_definition": "current"}, "leave out task-definition"),
-        ({"every_node": "yes"}, "every-node: 'yes' is not usable"),
+        ({"outcome": "success"}, "the outcome input requires wait: after"),
+        ({"wait": "before", "task_definition": "current"}, "remove task-definition"),
+        ({"every_node": "yes"}, "every-node: 'yes' is not valid"),
     ],
 )
 def test_inputs_that_cannot_be_meant_are_refused(given, why):
