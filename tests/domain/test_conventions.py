@@ -75,8 +75,8 @@ SAYS_SOMETHING: dict[str, Any] = {
     "Capabilities.newer_may_lead": True,
     "CaughtError.name": "Unknown",
     "Failure.command": STATUS,
-    "LimitedContract.lacks": ("the removal of members", "the transfer of leadership"),
-    "LimitedContract.name": "a contract",
+    "LimitedContract.lacks": ("member removal", "leadership transfer"),
+    "LimitedContract.name": "an API",
     "LimitedContract.page": "docs/blue-green/handover.md",
     "Move.pending": True,  # the repair loop goes on unless it saw that nothing is left
     "Plan.cover": "quorum",
@@ -89,6 +89,8 @@ SAYS_SOMETHING: dict[str, Any] = {
     "ServiceTasks.may_retire": True,
     "Request.when_busy": "fail",
     "Verification.decision": "proceed",  # earlier releases stored no other verdict
+    "VersionNames.new": "the new version",
+    "VersionNames.old": "the previous version",
     # The keeper looks after a deployment unless it was seen that somebody else does, or need not.
     "PeriodicObservation.followed": True,
 }

@@ -172,7 +172,7 @@ def test_a_text_of_a_kind_of_its_own_is_a_text() -> None:
 
 
 def test_what_has_no_json_form_is_refused() -> None:
-    with pytest.raises(TypeError, match="bytes has no JSON form"):
+    with pytest.raises(TypeError, match="bytes cannot be serialized to JSON"):
         to_json(b"x")
 
 

@@ -60,7 +60,7 @@ def test_a_deployment_that_would_pass_its_deadline_is_refused(world):
     """It would be rolled back after hours, when most users are on green."""
     world.configure(deadline_minutes=100)
     world.validate(deploymentConfig="linear:10%/10m")
-    with pytest.raises(InvalidRequest, match=r"180 minutes .* 95"):
+    with pytest.raises(InvalidRequest, match=r"180 minutes, .* 95"):
         world.validate(deploymentConfig="linear:10%/20m")
     checks = (OwnCheck("paid", holds="green.n > 0"),)
     world.configure(bake_minutes=30, checks=checks)

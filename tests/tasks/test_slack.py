@@ -135,7 +135,7 @@ def test_a_server_that_hangs_is_given_up(
     monkeypatch.setattr(adapter, "TIMEOUT", 0.2)
     monkeypatch.setattr(adapter, "RETRY_SECONDS", 1.0)
     server.answers[HOOK] = [Answer(seconds=60)]
-    fails(Transient, r"no answer within 0\.2 s")
+    fails(Transient, r"no response within 0\.2 s")
 
 
 def test_an_unreachable_or_untrusted_server_is_reported(

@@ -82,7 +82,7 @@ def test_snaketrons_registry_is_found_through_its_secret(asked: list[str]) -> No
 
 def test_the_certificates_are_in_the_package(asked: list[str]) -> None:
     wiring = Wiring(replace(SNAKETRON, database_ca="not-packaged.pem"), tasks.wiring.client)
-    with pytest.raises(InvalidConfiguration, match=f"{ROOT / 'not-packaged.pem'} cannot be used"):
+    with pytest.raises(InvalidConfiguration, match=f"cannot load {ROOT / 'not-packaged.pem'}"):
         wiring.raft.observe([])
 
 
@@ -118,9 +118,9 @@ def test_settings_are_read_back_as_they_were_written(settings: Settings) -> None
 @pytest.mark.parametrize(
     ("name", "value", "says"),
     [
-        ("QUORUMSHIFT_DIALECT", "zab", "'zab' is not known; allowed: etcd, "),
-        ("QUORUMSHIFT_DISCOVERY", "dns", "'dns' is not known; allowed: ecs, postgres"),
-        ("QUORUMSHIFT_DATABASE_TLS", "on", "'on' is not known; allowed: verify-full, off"),
+        ("QUORUMSHIFT_DIALECT", "zab", r"unknown value 'zab' \(valid values: etcd, "),
+        ("QUORUMSHIFT_DISCOVERY", "dns", r"unknown value 'dns' \(valid values: ecs, postgres"),
+        ("QUORUMSHIFT_DATABASE_TLS", "on", r"unknown value 'on' \(valid values: verify-full, off"),
         ("QUORUMSHIFT_RAFT_PORT", "many", "invalid literal"),
     ],
 )

@@ -69,7 +69,7 @@ def test_check_reports_a_difference_and_does_not_write(
 
     monkeypatch.setattr("workflows.__main__.GOLDEN", tmp_path / "golden")
     assert main(["--check"]) == 1
-    assert "deploy.asl.json, handover.asl.json differ" in capsys.readouterr().err
+    assert "deploy.asl.json, handover.asl.json. Run `make golden`" in capsys.readouterr().err
     assert main([]) == 0
     assert main(["--check"]) == 0
     (tmp_path / "golden" / "deploy.asl.json").write_text("{}")

@@ -67,7 +67,7 @@ def test_each_step_runs_once_before_the_deployment_exists(engine, given):
     [
         ({"ok": False, "reason": "column exists"}, "failed: column exists"),
         ({"errorType": "KeyError", "errorMessage": "host"}, "KeyError"),
-        (None, 'has no "ok"'),
+        (None, 'has no boolean "ok"'),
         (DOWN, "InternalError"),
         (DENIED, "AccessDenied"),
         (hang, "timed out after 30 s"),
@@ -151,10 +151,10 @@ STEP = {"name": "a", "when": "pre-deploy", "function": "f", "seconds": 780}
 @pytest.mark.parametrize(
     ("checks", "problem"),
     [
-        ([{**STEP, "function": "", "path": "/"}], "needs function"),
+        ([{**STEP, "function": "", "path": "/"}], "requires `function`"),
         ([{**STEP, "when": "BeforeInstall"}], "pre-deploy"),
-        ([{**STEP, "when": ""}], "at most 60"),
-        ([STEP, {**STEP, "name": "b", "seconds": 1}], "at most 780"),
+        ([{**STEP, "when": ""}], "the limit is 60"),
+        ([STEP, {**STEP, "name": "b", "seconds": 1}], "the limit is 780"),
     ],
 )
 def test_invalid_steps_are_rejected(checks, problem):
@@ -163,7 +163,7 @@ def test_invalid_steps_are_rejected(checks, problem):
 
 
 def test_a_guard_rejects_steps_that_other_tools_would_bypass():
-    with pytest.raises(InvalidConfiguration, match="in your pipeline"):
+    with pytest.raises(InvalidConfiguration, match="in your CI pipeline"):
         load(ROOT / "tests/testdata/rolling.toml", {"checks": [STEP]})
 
 

@@ -108,8 +108,8 @@ def plan_towards(
         if step := urgent_step(facts, successors):
             return Plan(PlanDecision.STEP, step, step.reason, "", (here,), needs_green)
         reason = (
-            f"The quorum is lost ({here.quorum} healthy voters "
-            f"required){voter_complaints(situation)}."
+            f"The quorum is lost{voter_complaints(situation)}. "
+            f"Healthy voters required: {here.quorum}."
         )
         return Plan(PlanDecision.WAIT, None, reason, "", (here,), needs_green)
     return _plan_path(situation)

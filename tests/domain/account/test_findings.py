@@ -25,7 +25,7 @@ def test_each_status_of_ecs_tells_whether_it_is_over_and_has_turned(
 
 
 def test_a_look_names_stage_and_reason_if_there_are_any() -> None:
-    tasks = "old tasks 1, new tasks 2, 10 % of the traffic to the new ones"
+    tasks = "old tasks 1, new tasks 2, 10% of traffic on new tasks"
     assert str(Seen("PENDING", "", 1, 2, 10)) == f"PENDING: {tasks}"
     stopped = Seen("STOPPED", "BAKE_TIME", 1, 2, 10, "an alarm")
     assert str(stopped) == f"STOPPED at BAKE_TIME: {tasks} (an alarm)"

@@ -34,5 +34,5 @@ def test_each_half_of_the_unsafe_case_names_the_other_and_what_to_do(
     halves: dict[str, str],
 ) -> None:
     for name, other in permutations(halves):
-        advice = f"`quorumshift probe {other}`. If it says {halves[other]}, do not use"
+        advice = f"`quorumshift probe {other}` next. If the result is {halves[other]}, don't use"
         assert advice in QUESTIONS[name].means(halves[name])

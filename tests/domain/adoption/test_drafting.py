@@ -90,7 +90,8 @@ def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
     assert (found.raft.dialect, found.raft.port) == ("etcd", 2379)
     assert found.load_balancer.plain_http
     assert not service.environment  # its live revision has them
-    assert [each.split(": looks like a secret")[0] for each in to_do(RUNS)] == ["DB_PASSWORD", "DB"]
+    warning = ": this plain-text environment variable looks like a secret"
+    assert [each.split(warning)[0] for each in to_do(RUNS)] == ["DB_PASSWORD", "DB"]
 
 
 def test_beside_a_service_of_another_controller_one_is_made(tmp_path: Path) -> None:
@@ -107,7 +108,7 @@ def test_beside_a_service_of_another_controller_one_is_made(tmp_path: Path) -> N
     assert not found.adopt.execution_role
     assert found.service.environment == {"MODE": "fast"}
     assert found.adopt.secrets == {"TOKEN": f"{SECRET}#token"}
-    assert any("beside it" in each for each in to_do(seen))
+    assert any("alongside it" in each for each in to_do(seen))
 
 
 OF_ECS = replace(RUNS, controller="ECS", application="", deployment_group="")
@@ -130,9 +131,9 @@ def test_what_stands_in_the_way_of_an_adoption_is_said(tmp_path: Path) -> None:
     assert to_do(replace(OF_ECS, test=None))[0].startswith("adopt.test_listener: create")
     ours = frozenset((Names("any").function(hook), "arn:role") for hook in HOOKS)
     guarded = replace(OF_ECS, safeguards=Safeguards(hook_roles=ours))
-    assert "deploy no stack from this one" in to_do(guarded)[0]
+    assert "do not deploy stacks from this one" in to_do(guarded)[0]
     shared = replace(OF_ECS, test=RUNS.production)
-    assert "beside it" in to_do(shared)[0]
+    assert "alongside it" in to_do(shared)[0]
     assert not read(draft_of(shared), tmp_path).adopt.blue_target_group
 
 
@@ -150,7 +151,7 @@ def test_a_draft_takes_as_much_as_was_seen(tmp_path: Path) -> None:
 def test_a_health_check_on_another_port_leaves_the_trial_to_say() -> None:
     seen = replace(RUNS, health_port=8001)
     assert "health_port = 8001" in draft_of(seen)
-    assert any("the health check is on another port" in each for each in to_do(seen))
+    assert any("the health check uses a different port" in each for each in to_do(seen))
 
 
 def test_no_secret_gets_into_a_draft() -> None:
@@ -168,9 +169,9 @@ def test_what_was_not_seen_is_said_and_not_guessed() -> None:
     seen = replace(RUNS, container=None, production=secured, test=None, unseen=unseen, desired=4)
     said = " ".join(to_do(seen))
     assert "its roles could not be seen" in said
-    assert "it is 4 now, but must be 3, 5, 7 or 9" in said
-    assert "say how to query the nodes" in said
-    assert "the name that users connect to" in said
+    assert "must be 3, 5, 7 or 9, but is currently 4" in said
+    assert "Configure how to query the nodes" in said
+    assert "the hostname that clients connect to" in said
     text = draft_of(seen)
     assert "# TO DO: its roles could not be seen" in text
     assert '\ndialect = "http"' in text, "the default is etcd"
@@ -198,8 +199,8 @@ def test_the_root_of_all_names_has_the_letters_that_names_may_have(service: str,
 
 def test_a_secret_that_cannot_be_copied_is_left_to_do() -> None:
     assert (
-        "KEY: comes from Parameter Store, so it was not copied; put it into Secrets Manager, and "
-        "name it in [adopt.secrets]"
+        "KEY: this secret was not copied because it is in Parameter Store. Store it in Secrets "
+        "Manager, and add it to [adopt.secrets]"
     ) in (left := to_do(replace(RUNS, controller="EXTERNAL")))
     assert not any("TOKEN" in each for each in left)
 
@@ -308,7 +309,8 @@ def test_providers_are_written_in_the_order_of_their_names() -> None:
 def test_a_second_security_group_is_left_to_do() -> None:
     assert to_do(replace(RUNS, security_groups=("sg-1", "sg-2"))) == (
         *to_do(RUNS),
-        "adopt.tasks_security_group: the tasks have several; this is the first one",
+        "adopt.tasks_security_group: the tasks have several security groups, and the first was "
+        "selected. Check that it is the right one",
     )
 
 
@@ -325,4 +327,6 @@ def test_a_stock_etcd_behind_grpc_target_groups_is_adopted(tmp_path):
     found = read(draft_of(seen).replace("# host =", "host ="), tmp_path)
     assert (found.service.port, found.raft.port, found.load_balancer.grpc) == (2379, 2379, True)
     assert found.service.health == (2379, "/health")
-    assert to_do(seen)[1].startswith("service.health_path and service.health_port: say where")
+    assert to_do(seen)[1].startswith(
+        "service.health_path and service.health_port: set these to an HTTP endpoint"
+    )

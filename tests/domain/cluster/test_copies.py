@@ -61,7 +61,7 @@ def test_an_odd_member_may_go_first_unless_another_reading_needs_it():
 
 def test_the_message_names_the_odd_one_and_the_way_out():
     assert compare("hashes", [reading("xyx")], "Do this.").sentence == (
-        "The copy of b differs from the majority's. The keys: x on a and c; y on b. Do this."
+        "The data on b differs from the majority. The keys: x on a and c; y on b. Do this."
     )
     assert "Do this." not in compare("hashes", [reading("xyz")], "Do this.").sentence
     assert "c is behind" in compare("hashes", [reading("xx?")]).sentence

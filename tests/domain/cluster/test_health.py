@@ -135,8 +135,8 @@ def test_the_message_names_the_voter_and_what_to_do() -> None:
     verdict = assess(fleet(3, 0, silent="b2"), Policy())
     assert verdict.decision is Decision.ABORT
     assert verdict.sentence == (
-        "1 of 3 voters does not answer (b2): tolerance is 0, the policy requires 1. "
-        "Bring it back, then start again."
+        "1 of 3 voters did not respond (b2), so the cluster can tolerate 0 failures "
+        "(raft.tolerance is 1). Restore it, then try again."
     )
     assert (verdict.evidence.leader, verdict.evidence.tolerance) == ("b1", 0)
 
@@ -168,7 +168,7 @@ def test_an_alarm_is_named_even_if_something_else_is_in_doubt() -> None:
     for verdict in (assess(seen, Policy()), termination_guard(seen, Colour.GREEN, Policy())):
         assert verdict.decision is Decision.ABORT
         assert verdict.sentence == (
-            "The cluster does not take every write: alarm NOSPACE (reported by b1, b2, b3)."
+            "The cluster is rejecting some writes: alarm NOSPACE (reported by b1, b2, b3)."
         )
 
 
@@ -203,11 +203,11 @@ def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
 @pytest.mark.parametrize(
     ("seen", "minimum", "decision", "says"),
     [
-        (replace(fleet(2, 0), membership=Membership.LOCAL), 3, Decision.WAIT, "may be old"),
+        (replace(fleet(2, 0), membership=Membership.LOCAL), 3, Decision.WAIT, "may be out of date"),
         (fleet(3, 0, silent="b3", leader=""), 3, Decision.WAIT, "an election is in progress"),
-        (fleet(5, 0, behind="b4 b5"), 3, Decision.WAIT, "2 of 5 voters are not healthy"),
-        (fleet(5, 0, silent="b4 b5"), 3, Decision.ABORT, "Bring them back"),
-        (fleet(3, 0, behind="b3"), 5, Decision.ABORT, "requires at least 5"),
+        (fleet(5, 0, behind="b4 b5"), 3, Decision.WAIT, "2 of 5 voters are unhealthy"),
+        (fleet(5, 0, silent="b4 b5"), 3, Decision.ABORT, "Restore them"),
+        (fleet(3, 0, behind="b3"), 5, Decision.ABORT, "raft.minimum_voters is 5"),
     ],
 )
 def test_only_what_may_pass_by_itself_is_waited_for(
@@ -232,18 +232,19 @@ class TestSteady:
     def test_two_looks_that_are_too_close_are_not(self) -> None:
         verdict = self.look(0)
         assert verdict.decision is Decision.WAIT
-        assert "the policy requires at least 10 s" in verdict.sentence
+        assert "(10 s required)" in verdict.sentence
 
     def test_a_tenth_of_the_time_may_be_missing(self) -> None:
         assert self.look(9).decision is Decision.PROCEED
         assert self.look(8.9).sentence == (
-            "The two polls are 8.9 s apart, the policy requires at least 10 s; poll again."
+            "The cluster has been observed for only 8.9 s (10 s required), so another poll is "
+            "needed."
         )
 
     def test_another_leader_is_not(self) -> None:
         verdict = self.look(10, leader="b2")
         assert verdict.decision is Decision.WAIT
-        assert "moved from b1 (term 7) to b2 (term 7)" in verdict.sentence
+        assert "changed from b1 (term 7) to b2 (term 7)" in verdict.sentence
 
     def test_other_voters_are_not(self) -> None:
         verdict = self.look(10, voters="b1 b2 b4")
@@ -271,10 +272,10 @@ class TestGuard:
     @pytest.mark.parametrize(
         ("voters", "leader", "reason"),
         [
-            ("b1 b2 b3", "b1", "it would be lost"),
-            ("b1 g1 g2 g3", "g1", "tolerance would be 0"),
-            ("b1 b2 g1 g2 g3", "b1", "move leadership first"),
-            ("b1 b2 g1 g2", "g1", "it would be lost"),
+            ("b1 b2 b3", "b1", "the quorum would be lost"),
+            ("b1 g1 g2 g3", "g1", "could then tolerate 0 failures"),
+            ("b1 b2 g1 g2 g3", "b1", "Transfer leadership first"),
+            ("b1 b2 g1 g2", "g1", "the quorum would be lost"),
         ],
     )
     def test_blue_may_not_end(self, voters: str, leader: str, reason: str) -> None:
@@ -295,7 +296,7 @@ class TestGuard:
 def test_one_voter_is_refused() -> None:
     verdict = assess(cluster(blue=["b1"]), Policy())
     assert verdict.decision is Decision.ABORT
-    assert verdict.sentence.startswith("The cluster has 1 voter (b1), the policy requires at least")
+    assert verdict.sentence.startswith("The cluster has 1 voter (b1), but raft.minimum_voters is")
 
 
 @pytest.mark.parametrize(("down", "reasons"), [((), 1), (("b3",), 2)])
@@ -333,7 +334,7 @@ def test_a_claim_from_an_earlier_term_does_not_count() -> None:
 
 @pytest.mark.parametrize(
     ("role", "said"),
-    [(RaftRole.LEARNER, ""), (RaftRole.VOTER, "does not know yet that it votes")],
+    [(RaftRole.LEARNER, ""), (RaftRole.VOTER, "has not yet applied its promotion to voter")],
 )
 def test_only_a_learner_may_believe_that_it_learns(role: RaftRole, said: str) -> None:
     member = node("b2", role, leader="b1", learns=True)
@@ -342,7 +343,10 @@ def test_only_a_learner_may_believe_that_it_learns(role: RaftRole, said: str) ->
 
 @pytest.mark.parametrize(
     ("known", "said"),
-    [("id-b1 id-b2 id-b3", ""), ("id-b1 id-b2", "knows other voters than the member list has")],
+    [
+        ("id-b1 id-b2 id-b3", ""),
+        ("id-b1 id-b2", "reports voters that do not match the member list"),
+    ],
 )
 def test_a_member_must_know_the_voters_of_the_list(known: str, said: str) -> None:
     assert FOLLOWER.report
@@ -357,10 +361,10 @@ def test_a_node_of_another_cluster_is_not_called_silent() -> None:
 
 
 def test_nobody_is_measured_against_a_silent_node() -> None:
-    with pytest.raises(ValueError, match="b2 leads without a report"):
+    with pytest.raises(ValueError, match="the leader b2 did not report its status"):
         complaint(LEADER, SILENT, WELL.voters, POLICY)
     for pair in ((SILENT, LEADER), (LEADER, SILENT)):
-        with pytest.raises(ValueError, match="did not answer"):
+        with pytest.raises(ValueError, match="did not respond"):
             lag_of(*pair)
 
 
@@ -368,8 +372,8 @@ def test_limited_nodes_are_not_blamed_for_a_list_that_a_member_told() -> None:
     seen = replace(fleet(3, 0, limited="b1"), membership=Membership.LOCAL)
     assert not never_confirmable(seen, health_of(seen, POLICY), POLICY)
     assert membership_problems(seen, POLICY) == (
-        "The member list was not confirmed by a quorum: it is one member's own view, which may be "
-        "old.",
+        "The member list was not confirmed by a quorum: it comes from a single member and may be "
+        "out of date.",
     )
 
 
@@ -387,27 +391,27 @@ MIXED = "b1 b2 g1 g2 g3"
         pytest.param(
             fleet(3, 3, voters=MIXED, leader="g1"),
             Policy(tolerance=1, minimum_voters=3),
-            "Without blue, 3 of 5 voters stay healthy (g1, g2, g3); the quorum is 3: tolerance "
-            "would be 0, the policy requires 1.",
+            "Stopping blue would leave 3 of 5 voters healthy (g1, g2, g3; 3 required). The "
+            "cluster could then tolerate 0 failures, but raft.tolerance is 1.",
             id="tolerance",
         ),
         pytest.param(
             fleet(3, 3, voters="b1 b2 b3 g1 g2", leader="g1"),
             Policy(tolerance=0, minimum_voters=0),
-            "Without blue, 2 of 5 voters stay healthy (g1, g2); the quorum is 3: it would be lost. "
-            "Keep blue until its votes are handed over.",
+            "Stopping blue would leave 2 of 5 voters healthy (g1, g2; 3 required), so the quorum "
+            "would be lost. Keep blue running until its votes are handed over.",
             id="quorum",
         ),
         pytest.param(
             HANDED_OVER,
             Policy(tolerance=1, minimum_voters=4),
-            "Without blue, 3 healthy voters are left, the policy requires at least 4.",
+            "Stopping blue would leave 3 healthy voters, but raft.minimum_voters is 4.",
             id="minimum-voters",
         ),
         pytest.param(
             fleet(3, 3, voters=MIXED, leader="b1"),
             Policy(tolerance=0, minimum_voters=3),
-            "b1 leads and is blue: move leadership first.",
+            "The leader b1 is a blue task. Transfer leadership first.",
             id="leader",
         ),
     ],
@@ -431,7 +435,7 @@ def test_each_reason_alone_keeps_blue(seen: ClusterObservation, policy: Policy, 
 def test_what_the_policy_requires_is_enough(seen: ClusterObservation, policy: Policy) -> None:
     verdict = termination_guard(seen, Colour.BLUE, policy)
     assert verdict.decision is Decision.PROCEED
-    assert verdict.sentence.endswith("blue may stop.")
+    assert verdict.sentence.endswith("it is safe to stop blue.")
     assert verdict.evidence is not None
     assert verdict.evidence.healthy == ("g1", "g2", "g3")
     assert verdict.evidence.tolerance == policy.tolerance
@@ -471,7 +475,7 @@ def test_without_nodes_blue_may_not_end() -> None:
     verdict = termination_guard(replace(HANDED_OVER, nodes=()), Colour.BLUE, Policy())
     assert (verdict.decision, verdict.reasons) == (
         Decision.ABORT,
-        ("No node of the service was found.",),
+        ("No nodes were found for this service.",),
     )
 
 

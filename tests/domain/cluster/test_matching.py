@@ -134,10 +134,10 @@ class TestContradictions:
         assert (len(verdict.evidence.voters), verdict.evidence.quorum) == (6, 4)
         assert verdict.decision is Decision.ABORT
         assert verdict.sentence.startswith(
-            "3 of 6 voters do not answer (a (member 11), b (member 12), c (member 13)): there is "
-            "no quorum of 4."
+            "3 of 6 voters did not respond (a (member 11), b (member 12), c (member 13)), so "
+            "there is no quorum (4 required)."
         )
-        assert "The members 1 and 11 are listed at the same address, a" in verdict.sentence
+        assert "Members 1 and 11 have the same address, a" in verdict.sentence
 
     def test_a_new_task_at_a_dead_voters_address_is_a_node_of_its_own(self) -> None:
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("9"))
@@ -165,9 +165,7 @@ class TestContradictions:
             ("c", False, "3"),
         ]
         (doubt,) = seen.unknown
-        assert doubt.startswith(
-            "c says that it is member 3, but the member list has this member at x"
-        )
+        assert doubt.startswith("c reports member ID 3, but that member is listed at x")
 
     def test_two_nodes_with_one_id_are_a_doubt(self) -> None:
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("2"))
@@ -179,13 +177,13 @@ class TestContradictions:
             ("c (member 3)", "3"),
         ]
         (doubt,) = seen.unknown
-        assert doubt.startswith("b and c each say that they are member 2.")
+        assert doubt.startswith("b and c report the same member ID, 2.")
 
     def test_two_tasks_with_one_address_are_a_doubt(self) -> None:
         tasks = [*THREE, task("c", 2)]
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("3"))
         (doubt,) = combine(at=1.0, tasks=tasks, desired=3, view=told).unknown
-        assert doubt.startswith("The tasks task/c/1 and task/c/2 have the same address, c")
+        assert doubt.startswith("Tasks task/c/1 and task/c/2 share the address c")
 
     def test_they_are_told_by_address_in_whatever_order_they_were_seen(self) -> None:
         def seen(addresses: str) -> object:
@@ -200,7 +198,7 @@ class TestContradictions:
         tasks = [task("a"), replace(task("b"), colour=Colour.GREEN)]
         told = replace(view(), other_cluster=dict.fromkeys("ab", "founded a cluster"))
         assert combine(at=1.0, tasks=tasks, desired=1, view=told).unknown == (
-            "a founded a cluster. It is unclear which cluster is the service's.",
+            "a founded a cluster. Cannot determine which cluster belongs to this service.",
         )
 
 
@@ -220,12 +218,15 @@ class TestMembersOutsideTheService:
         told = view(*MEMBERS, RaftMember("x", "x", RaftRole.LEARNER, replica=True))
         seen = combine(at=1.0, tasks=[*THREE, task("x")], desired=4, view=told)
         (doubt,) = seen.unknown
-        assert doubt.startswith("x is labelled as a read replica, but a task of the service")
+        assert doubt.startswith(
+            "x is labelled as a read replica, but the address belongs to one of this service's "
+            "tasks"
+        )
         assert seen.read_replicas == ()
 
     def test_a_voter_is_a_doubt(self) -> None:
         (doubt,) = self.seen("x", RaftRole.VOTER, None).unknown
-        assert doubt.startswith("x votes and answers, but is no task of the service.")
+        assert doubt.startswith("x is an active voter but is not one of this service's tasks.")
 
     @pytest.mark.parametrize("room", [None, 9])
     def test_learners_are_left_alone_while_there_is_room_for_ours(self, room: int | None) -> None:
@@ -234,12 +235,13 @@ class TestMembersOutsideTheService:
         assert seen == replace(without, read_replicas=tuple("stuvwxyz"), unknown=())
 
     @pytest.mark.parametrize(
-        ("addresses", "who", "them"), [("x", "x learns", "it"), ("xy", "x and y learn", "them")]
+        ("addresses", "who", "them"),
+        [("x", "x is a learner", "it"), ("xy", "x and y are learners", "them")],
     )
     def test_learners_in_every_place_are_a_doubt(self, addresses: str, who: str, them: str) -> None:
         assert self.seen(addresses, RaftRole.LEARNER, 1).unknown == (
-            f"{who} outside the service, and this Raft takes no more than 1 at a time. So no task "
-            f"can get the vote of a lost one: remove {them} from the Raft configuration, or see "
+            f"{who} outside this service, and the server's learner limit is 1, so no new task can "
+            f"join to replace a failed voter. Remove {them} from the member list, or see "
             '"Which clusters fit" in docs/reference/guarantees.md.',
         )
 

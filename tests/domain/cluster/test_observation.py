@@ -71,12 +71,12 @@ def test_nodes_that_never_answered_count_as_fully_capable() -> None:
 
 def test_the_reason_names_the_nodes_the_missing_calls_and_what_to_do() -> None:
     reason, advice = explain_missing_list(OLD, FIRST)
-    assert reason.startswith("b1, b2 and b3 speak SnakeTron's first contract")
+    assert reason.startswith("b1, b2 and b3 use SnakeTron's first contract")
     assert "RequestRemoval, RequestLeadershipTransfer missing" in reason
     assert "cannot be verified" in reason
     assert "docs/servers/snaketron.md" in advice
     alone, _ = explain_missing_list(fleet(3, 3, limited="b1"), FIRST)
-    assert alone.startswith("b1 speaks SnakeTron's first contract")
+    assert alone.startswith("b1 uses SnakeTron's first contract")
     assert "SnakeTron" not in " ".join(explain_missing_list(OLD, LimitedContract()))
 
 

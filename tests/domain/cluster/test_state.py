@@ -158,7 +158,7 @@ def test_a_look_can_be_read_and_so_can_a_cluster_alone() -> None:
 @pytest.mark.parametrize(
     ("seen", "says"),
     [
-        (replace(many(2), nodes=many(1).nodes * 2), "two nodes have the address 'n0'"),
+        (replace(many(2), nodes=many(1).nodes * 2), "two nodes have the same address, 'n0'"),
         (many(MOST_NODES + 1), "at most 36 tasks"),
         (replace(many(1), desired=MOST_NODES + 1), "at most 36 tasks"),
         (replace(many(1), desired=-1), "at most 36 tasks"),
@@ -173,7 +173,7 @@ def test_a_raft_id_appears_once_but_many_nodes_may_have_none() -> None:
     seen = many(3)
     assert parse_cluster_state(to_json(seen)).cluster == seen
     twins = tuple(replace(node, raft_id="7") for node in seen.nodes[:2])
-    with pytest.raises(ValueError, match="two nodes have the raftId '7'"):
+    with pytest.raises(ValueError, match="two nodes have the same raftId, '7'"):
         parse_cluster_state(to_json(replace(seen, nodes=twins)))
 
 

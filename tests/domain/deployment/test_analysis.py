@@ -58,11 +58,15 @@ def at_ten(
 
 
 def test_an_answer_shows_the_last_minute_of_its_row() -> None:
-    shown = f"{HOLDS}, with green.n = {{}}, percent = 10".format
+    shown = f"{HOLDS}, where green.n = {{}}, percent = 10".format
     assert at_ten(1, 2, 3, 99, waited=7) == (Answer(True, shown(3)), LastGood(180, 7))
-    assert at_ten(11, 12, 13, 0)[0] == Answer(False, f"not true for 3 min: {shown(13)}")
+    assert at_ten(11, 12, 13, 0)[0] == Answer(
+        False, f"the condition was false for 3 min: {shown(13)}"
+    )
     late, _ = at_ten(1, 12, 3, 0, waited=660, good=LastGood(0, 0))
-    assert late == Answer(False, f"no yes within 11 min, which counts as no: last seen: {shown(3)}")
+    assert late == Answer(
+        False, f"the condition was not met within 11 min (last evaluated: {shown(3)})"
+    )
 
 
 def test_only_a_newer_good_row_gives_a_check_more_time() -> None:
@@ -108,11 +112,11 @@ def test_any_other_has_the_dimensions_that_it_names() -> None:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("Orders Paid", "write namespace, name and statistic"),
-        ("Orders Paid sum", "sum is no statistic"),
-        ("Orders Paid Sum Service", "Service is no dimension"),
-        ("Orders Paid Sum =orders", "=orders is no dimension"),
-        ("Orders Paid Sum Colour={colour}", "may only hold {targetGroup}"),
+        ("Orders Paid", "expected a namespace, metric name and statistic"),
+        ("Orders Paid sum", "sum is not a valid statistic"),
+        ("Orders Paid Sum Service", "Service is not a valid dimension"),
+        ("Orders Paid Sum =orders", "=orders is not a valid dimension"),
+        ("Orders Paid Sum Colour={colour}", "can only use the placeholders {targetGroup}"),
     ],
 )
 def test_what_is_no_metric(text: str, why: str) -> None:
@@ -146,16 +150,16 @@ def test_what_holds(text: str, holds: bool | None) -> None:
     ("text", "why"),
     [
         ("green.t <", "invalid syntax"),
-        ("green.t", "compare a metric of green"),
-        ("blue.t < 1", "compare a metric of green"),
-        ("FILL(green.failed, 0) < 5", "a metric of green outside FILL"),
-        ("green.t < FILL(blue.t, 0)", "a metric of blue outside FILL"),
-        ("FILL(green.t, 0) < FILL(blue.t, 0)", "a metric of blue outside FILL"),
-        ("green.t < limit", "limit is not known"),
-        ("green.t < red.t", "red.t is not known"),
-        ("green.t == 1", "green.t == 1 is not known"),
-        ("green.t < IF(1, 2, 'x')", "'x' is not known"),
-        ("FILL(green.t) < 1", "is not known"),
+        ("green.t", "a comparison that uses a green metric"),
+        ("blue.t < 1", "a comparison that uses a green metric"),
+        ("FILL(green.failed, 0) < 5", "one green metric outside FILL"),
+        ("green.t < FILL(blue.t, 0)", "one blue metric outside FILL"),
+        ("FILL(green.t, 0) < FILL(blue.t, 0)", "one blue metric outside FILL"),
+        ("green.t < limit", "limit is not supported"),
+        ("green.t < red.t", "red.t is not supported"),
+        ("green.t == 1", "green.t == 1 is not supported"),
+        ("green.t < IF(1, 2, 'x')", "'x' is not supported"),
+        ("FILL(green.t) < 1", "is not supported"),
     ],
 )
 def test_what_is_no_condition(text: str, why: str) -> None:

@@ -54,10 +54,26 @@ def test_a_logged_answer_tells_its_step() -> None:
         (Progress.RUNNING, "d-9", ""),
         (Progress.STOPPED, "", ""),
         (Progress.FAILED, "", ""),
-        (Progress.SUCCEEDED, "", "d-1 has succeeded: there is nothing to go back to."),
-        (Progress.STOPPED, "d-9", "d-9 is under way: votes and locks belong to it."),
-        (Progress.FAILED, "d-9", "d-9 is under way: votes and locks belong to it."),
-        (Progress.SUCCEEDED, "d-9", "d-9 is under way: votes and locks belong to it."),
+        (
+            Progress.SUCCEEDED,
+            "",
+            "Deployment d-1 has already succeeded and can no longer be reversed.",
+        ),
+        (
+            Progress.STOPPED,
+            "d-9",
+            "Deployment d-9 is in progress and now manages the voters and locks.",
+        ),
+        (
+            Progress.FAILED,
+            "d-9",
+            "Deployment d-9 is in progress and now manages the voters and locks.",
+        ),
+        (
+            Progress.SUCCEEDED,
+            "d-9",
+            "Deployment d-9 is in progress and now manages the voters and locks.",
+        ),
     ],
 )
 def test_votes_belong_to_a_rollout_until_it_succeeds_or_another_starts(

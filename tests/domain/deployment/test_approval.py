@@ -35,7 +35,7 @@ def test_the_question_and_the_answer_are_logged_as_every_release_reads_them() ->
     assert asked == HookResult(
         "AfterAllowTestTraffic",
         True,
-        "Fine. After that, it needs an approval: `quorumshift approve`.",
+        "Fine. Approval is required to continue: run `quorumshift approve`.",
         {"requests": 9, "asksForApproval": "hook-1"},
     )
     yes = answered(TRAFFIC, approved=True, who="ada")

@@ -78,11 +78,15 @@ def test_an_adopted_service_keeps_its_rule_and_gets_one_for_tests() -> None:
     [
         ({}, 1, "has 0 load balancers"),
         ({"loadBalancers": [{}, {}]}, 1, "has 2 load balancers"),
-        ({"loadBalancers": [{"targetGroupArn": "arn:one"}]}, 1, "names no second .* rolling"),
-        (adopted(alternateTargetGroupArn="arn:three"), 1, "uses the target group arn:three"),
-        (adopted(testListenerRule=RULE), 1, "uses the rule .*/3, which is not of arn:test"),
-        (adopted(), 0, "gets requests from 0 rules of arn:test"),
-        (adopted(), 2, "gets requests from 2 rules of arn:test"),
+        ({"loadBalancers": [{"targetGroupArn": "arn:one"}]}, 1, "has no alternate .* rolling"),
+        (adopted(alternateTargetGroupArn="arn:three"), 1, "uses target group arn:three"),
+        (
+            adopted(testListenerRule=RULE),
+            1,
+            "uses listener rule .*/3, which does not belong to arn:test",
+        ),
+        (adopted(), 0, "receives traffic from 0 rules on arn:test"),
+        (adopted(), 2, "receives traffic from 2 rules on arn:test"),
     ],
 )
 def test_users_must_come_the_way_that_is_watched(service: Any, rules: int, why: str) -> None:
@@ -102,7 +106,7 @@ def test_what_the_service_has_of_its_own_stays_and_ours_is_there_once() -> None:
 
 def test_the_first_deployment_takes_no_alarm_away() -> None:
     alarms = {"alarmNames": ["errors", "slow", "full"], "enable": True}
-    with pytest.raises(DeploymentRefused, match="no longer be watched by errors, full; add"):
+    with pytest.raises(DeploymentRefused, match="no longer be monitored by errors, full\\. List"):
         MOVED.guarded({"alarms": alarms, "lifecycleHooks": [ITS_OWN]}, "sample-")
     told = MOVED.guarded({"alarms": {**alarms, "enable": False}}, "sample-")
     assert MOVED.guarded({**told, "alarms": alarms}, "sample-") == told

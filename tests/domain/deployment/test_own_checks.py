@@ -52,18 +52,20 @@ def test_a_reason_is_one_line_that_is_not_too_long() -> None:
 def test_what_counts_is_yes_or_no() -> None:
     assert counted(Answer(True, "40 orders"), 5, late=False) == Answer(True, "40 orders")
     assert counted(Answer(True), 5, late=False) == Answer(True)
-    assert counted(Answer(False), 5, late=True) == Answer(False, "it gave no reason")
-    assert counted(Answer(True), 5, late=True) == Answer(False, "yes, but not within 5 s")
+    assert counted(Answer(False), 5, late=True) == Answer(False, "no reason was returned")
+    assert counted(Answer(True), 5, late=True) == Answer(
+        False, "the check returned ok only after its 5 s timeout"
+    )
     silent = counted(Answer(None, "a timeout"), 5, late=True)
-    assert silent == Answer(False, "no answer within 5 s, which counts as no: a timeout")
+    assert silent == Answer(False, "no valid response within 5 s (a timeout)")
 
 
 def test_only_a_no_of_the_teams_checks_is_theirs() -> None:
     yes, no = Answer(True, "fine"), Answer(False, "slow")
     passed = judged(SO_FAR, {"a": yes, "b": yes}, 10)
     refused = judged(SO_FAR, {"a": yes, "b": no}, 10)
-    assert passed.reason == "Your own checks passed with 10 % of the traffic on green: a, b."
-    assert refused.reason == 'your check "b" failed with 10 % of the traffic on green: slow'
+    assert passed.reason == "Your checks passed with 10% of traffic on green: a, b."
+    assert refused.reason == 'your check "b" failed with 10% of traffic on green: slow'
     assert (passed.passed, refused.passed) == (True, False)
     assert passed.evidence["kept"] == refused.evidence["kept"] == 1
     assert not refused_by_own(passed)

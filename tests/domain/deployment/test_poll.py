@@ -121,7 +121,7 @@ def test_after_the_deadline_the_rollout_is_stopped() -> None:
     look = follow(seen(waited=3600))
     assert decision(look) == ("danger", "DeadlinePassed")
     assert look.meaning is not None
-    assert "in AllowTraffic, 30 % of the traffic on green" in look.meaning.cause
+    assert "during AllowTraffic, with 30% of traffic on green" in look.meaning.cause
 
 
 def test_a_broken_cluster_is_danger_once_it_lasts_a_stabilisation_time() -> None:
@@ -232,15 +232,15 @@ def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
     room = make_room("two", "ada", "image v2")
     for look, error, says in (
         (ended(EndedBy.CHECK, checks=(said_no,)), "CheckFailed", "RuntimeError: boom"),
-        (ended(EndedBy.CHECK, checks=(asked,)), "NotApproved", "never got the new version"),
+        (ended(EndedBy.CHECK, checks=(asked,)), "NotApproved", "received no production traffic"),
         (ended(EndedBy.CHECK, checks=(asked, rejected)), "Rejected", "rejected by ada: too red"),
-        (ended(EndedBy.REQUEST, checks=(asked,)), "StoppedByRequest", "somebody stopped"),
+        (ended(EndedBy.REQUEST, checks=(asked,)), "StoppedByRequest", "stopped manually"),
         (ended(EndedBy.ALARM, alarms=(ringing,)), "AlarmRang", "2 datapoints over 1.0"),
-        (ended(EndedBy.REQUEST, checks=(said_no,)), "StoppedByRequest", "somebody stopped"),
+        (ended(EndedBy.REQUEST, checks=(said_no,)), "StoppedByRequest", "stopped manually"),
         (ended(EndedBy.REQUEST, checks=(said_no, room)), "StoppedForAnother", "execution two"),
         (ended(EndedBy.ENGINE, checks=(asked,)), "RolloutFailed", "said (CODE)"),
         (ended(EndedBy.ALARM), "AlarmRang", "said (CODE)"),
-        (ended(EndedBy.REQUEST), "StoppedByRequest", "in AllowTraffic"),
+        (ended(EndedBy.REQUEST), "StoppedByRequest", "during AllowTraffic"),
         (ended(EndedBy.ENGINE, failures=(DIED,)), "TasksDoNotStart", "exit code 1"),
         (ended(EndedBy.ENGINE), "RolloutFailed", "said (CODE)"),
     ):
@@ -300,7 +300,7 @@ def test_a_larger_service_may_lose_more_green_tasks() -> None:
     three = seen(failures=(replace(DIED, exit_code=None),) * 3, cluster=None)
     assert (
         assess_deployment(three, POLICY).cause
-        == f"3 green tasks stopped; the last one: {DIED.reason}"
+        == f"3 green tasks stopped (most recent reason: {DIED.reason})"
     )
     assert decision(follow(replace(three, cluster=replace(cluster(), desired=7)))) == ("wait", "")
 
@@ -308,22 +308,22 @@ def test_a_larger_service_may_lose_more_green_tasks() -> None:
 @pytest.mark.parametrize(
     ("by", "advice"),
     [
-        (EndedBy.CHECK, "The hook recorded no result."),
-        (EndedBy.ENGINE, "If the image is the cause"),
+        (EndedBy.CHECK, "The hook did not record a result."),
+        (EndedBy.ENGINE, "Check whether the image caused the failure"),
     ],
 )
 def test_an_end_without_a_reason_says_where_to_look(by: EndedBy, advice: str) -> None:
     meaning = assess_deployment(
         seen(deployment=Deployment("d-1", Progress.FAILED, ended_by=by)), POLICY
     )
-    assert meaning.cause == "the deployment failed: the engine gave no reason"
+    assert meaning.cause == "the deployment failed: AWS reported no reason"
     assert meaning.advice.startswith(advice)
 
 
 def test_a_cluster_in_danger_is_explained_by_the_verdict_if_there_is_one() -> None:
     look = follow(sick(1000), sick(1010))
     assert look.verdict is not None
-    since = "the Raft cluster has not been healthy for 10 s: "
+    since = "the Raft cluster has been unhealthy for 10 s: "
     assert assess_deployment(look, POLICY).cause == since + look.verdict.sentence
     assert assess_deployment(replace(look, verdict=None), POLICY).cause == since
 
@@ -333,7 +333,7 @@ def test_a_cluster_in_danger_is_explained_by_the_verdict_if_there_is_one() -> No
     [
         (StageStatus.DONE, True, "after Install"),
         (StageStatus.PENDING, True, "after BeforeInstall"),
-        (StageStatus.PENDING, False, "before it began"),
+        (StageStatus.PENDING, False, "before the first stage"),
     ],
 )
 def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
@@ -342,7 +342,7 @@ def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
     stages = (DeploymentStage("Install", install),)
     stopped = Deployment("d-1", Progress.STOPPED, stages, ended_by=EndedBy.REQUEST)
     look = seen(deployment=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
-    assert assess_deployment(look, POLICY).cause == f"somebody stopped the deployment ({where})"
+    assert assess_deployment(look, POLICY).cause == f"the deployment was stopped manually ({where})"
 
 
 def test_counts_that_an_earlier_release_did_not_keep_begin_at_nothing() -> None:

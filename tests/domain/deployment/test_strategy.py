@@ -43,18 +43,33 @@ def test_a_strategy_has_a_name(text: str, found: Strategy) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("", "write blue-green, linear"),
-        ("linear", "write blue-green, linear"),
-        ("linear:10%", "write blue-green, linear"),
-        ("Our.OwnConfiguration", "write blue-green, linear"),
-        ("linear:2%/1m", "3 to 100 %, not 2 %; the nearest is linear:3%/1m$"),
-        ("canary:101%/1m", "1 to 100 %, not 101 %; the nearest is canary:100%/1m$"),
-        ("canary:10%/1441m", "up to 1,440 minutes, not 1,441; the nearest is canary:10%/1440m$"),
-        ("Shop.Canary20Percent10Minutes", "by its name, the nearest is canary:20%/10m$"),
-        ("shop-linear-1-percent-every-minute", "the nearest is linear:3%/1m$"),
-        ("CodeDeployDefault.LambdaLinear10PercentEvery2Minutes", "the nearest is linear:10%/2m$"),
-        ("CodeDeployDefault.AllAtOnce", "the nearest is blue-green$"),
-        ("Shop.Canary20Percent2Hours", "interval from `aws deploy get-deployment-config`"),
+        ("", "use a value such as blue-green, linear"),
+        ("linear", "use a value such as blue-green, linear"),
+        ("linear:10%", "use a value such as blue-green, linear"),
+        ("Our.OwnConfiguration", "use a value such as blue-green, linear"),
+        (
+            "linear:2%/1m",
+            "3% to 100% of traffic, not 2%; the closest supported value is linear:3%/1m$",
+        ),
+        (
+            "canary:101%/1m",
+            "1% to 100% of traffic, not 101%; the closest supported value is canary:100%/1m$",
+        ),
+        (
+            "canary:10%/1441m",
+            "at most 1,440 minutes, not 1,441; the closest supported value is canary:10%/1440m$",
+        ),
+        (
+            "Shop.Canary20Percent10Minutes",
+            "based on the name, the closest supported value is canary:20%/10m$",
+        ),
+        ("shop-linear-1-percent-every-minute", "the closest supported value is linear:3%/1m$"),
+        (
+            "CodeDeployDefault.LambdaLinear10PercentEvery2Minutes",
+            "the closest supported value is linear:10%/2m$",
+        ),
+        ("CodeDeployDefault.AllAtOnce", "the closest supported value is blue-green$"),
+        ("Shop.Canary20Percent2Hours", "interval with `aws deploy get-deployment-config`"),
     ],
 )
 def test_what_ecs_does_not_have_is_refused_in_words(text: str, says: str) -> None:
@@ -84,7 +99,7 @@ def test_a_configuration_that_only_codedeploy_knows_is_never_too_long() -> None:
 
 
 def test_the_risk_of_baking_names_its_time() -> None:
-    assert risk_of_baking(7).startswith("Blue stays for 7 min after its votes have gone")
+    assert risk_of_baking(7).startswith("The blue tasks keep running for 7 min after the handover")
 
 
 # ECS's stages, in the names that people know.

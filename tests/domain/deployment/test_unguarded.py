@@ -14,13 +14,29 @@ def services(count, desired, low, high, static=False):
 @pytest.mark.parametrize(
     ("given", "does", "ends"),
     [
-        ((3, 1, 0, 100, True), "stops 3 of 3 nodes before any new one runs", "so it is lost."),
-        ((3, 1, 100, 200, True), "a twin beside 3 of 3 nodes", "the nodes with the data."),
-        ((1, 3, 100, 200), "stops 3 of 3 nodes once as many new tasks run", "so it is lost."),
-        ((1, 5, 100, 134), "stops 1 of 5 nodes once", "crashes later."),
+        (
+            (3, 1, 0, 100, True),
+            "stops 3 of 3 nodes before any replacement is running",
+            "so it loses quorum.",
+        ),
+        (
+            (3, 1, 100, 200, True),
+            "a second task with the same member ID for 3 of 3 nodes",
+            "the nodes that have the data.",
+        ),
+        (
+            (1, 3, 100, 200),
+            "stops 3 of 3 nodes as soon as the replacements are running",
+            "so it loses quorum.",
+        ),
+        ((1, 5, 100, 134), "stops 1 of 5 nodes as soon as", "crashes later."),
         ((1, 3, 66, 100), "stops 1 of 3 nodes before", "crashes later."),
-        ((1, 3, 50, 134), "before any new one runs, and stops 1 of 3", "so it is lost."),
-        ((1, 3, 100, 100), "can neither start a task nor stop one", "never ends."),
+        (
+            (1, 3, 50, 134),
+            "before any replacement is running, and stops 1 of 3",
+            "so it loses quorum.",
+        ),
+        ((1, 3, 100, 100), "cannot start or stop any task", "would never finish."),
     ],
 )
 def test_it_follows_the_percentages(given, does, ends):

@@ -51,10 +51,10 @@ THREE = (("1", "a"), ("2", "b"), ("3", "c"))
 def test_three_healthy_voters_are_no_problem() -> None:
     assert rest(fleet(3, 0, locked="b1 b2 b3")) == (
         PlanDecision.DONE,
-        "The right tasks vote, and every vote is locked.",
+        "No membership changes are needed, and every voter is locked.",
     )
     found = rest(fleet(3, 0, locked="b1 b2"))
-    assert found == (PlanDecision.DONE, "The right tasks vote. Not locked: b3.")
+    assert found == (PlanDecision.DONE, "No membership changes are needed. Unlocked voters: b3.")
 
 
 def test_a_silent_voter_is_waited_for_and_then_reported() -> None:
@@ -66,11 +66,13 @@ def test_a_silent_voter_is_waited_for_and_then_reported() -> None:
         found = rest(view({"a": "1", "b": "2"}, *THREE), seconds)
         assert found is not None
         assert found[0] is decision
-        assert "1 of 3 voters does not answer (c): tolerance is 0" in found[1]
+        assert (
+            "1 of 3 voters did not respond (c), so the cluster can tolerate 0 failures" in found[1]
+        )
 
 
 def test_so_is_a_voter_that_the_policy_does_not_need() -> None:
-    assert rest(fleet(5, 0, silent="b5"), 60) == (PlanDecision.BLOCKED, "b5 does not answer")
+    assert rest(fleet(5, 0, silent="b5"), 60) == (PlanDecision.BLOCKED, "b5 did not respond")
 
 
 def test_votes_move_once_the_task_reports_another_id() -> None:
@@ -91,16 +93,16 @@ def test_six_members_on_three_addresses_are_reported_with_numbers() -> None:
     found = rest(view({"a": "1", "b": "2", "c": "3"}, *THREE, *twins), 60)
     assert found is not None
     assert found[0] is PlanDecision.BLOCKED
-    assert "3 of 6 voters do not answer" in found[1]
-    assert "no quorum of 4" in found[1]
-    assert "listed at the same address" in found[1]
+    assert "3 of 6 voters did not respond" in found[1]
+    assert "no quorum (4 required)" in found[1]
+    assert "have the same address" in found[1]
 
 
 def test_a_doubt_changes_nothing() -> None:
     seen = view({"a": "1", "b": "2", "c": "3"}, ("1", "a"), ("2", "b"), ("3", "x"))
     found = rest(seen, 60)
     assert found is not None
-    assert (found[0], "c says that it is member 3" in found[1]) == (PlanDecision.BLOCKED, True)
+    assert (found[0], "c reports member ID 3" in found[1]) == (PlanDecision.BLOCKED, True)
 
 
 def test_an_alarm_is_reported() -> None:
@@ -143,7 +145,7 @@ def test_during_a_deployment_there_is_no_problem() -> None:
     state = ClusterState(fleet(3, 0, silent="b2 b3"), stopped=False, busy="d-1")
     found = next_iteration(state, Colour.BLUE, None, None, ETCD, POLICY, between_deployments=True)
     assert (found.decision, found.problem_since) == ("done", None)
-    assert found.reason == "d-1 is under way, and the votes belong to it."
+    assert found.reason == "Deployment d-1 is in progress and is managing the voters."
 
 
 def test_waiting_for_something_unknown_is_a_problem() -> None:
@@ -172,7 +174,7 @@ def test_a_lock_is_renewed_first_even_if_something_is_unknown() -> None:
 
 def test_an_unworkable_cluster_is_a_problem_with_advice() -> None:
     seen = replace(fleet(4, 0, voters="b1 b2 b3"), unsupported=REFUSED)
-    assert troubled(seen) == f"{REFUSED[0]} Then start again."
+    assert troubled(seen) == f"{REFUSED[0]} Then try again."
     nobodys = replace(fleet(0, 3, voters="g1 g2 g3", leader="g1"), unsupported=REFUSED)
     assert troubled(nobodys) == REFUSED[0]
 

@@ -38,7 +38,7 @@ def test_empty_keys_are_left_out() -> None:
 def test_a_wrong_input_has_no_goal_and_never_raises(goal: Any) -> None:
     read = HandoverInput.read({"deploymentId": None, "goal": goal})
     assert read == HandoverInput()
-    with pytest.raises(ValueError, match="has no goal; give green or blue"):
+    with pytest.raises(ValueError, match="has no goal; specify green or blue"):
         _ = read.colour
 
 

@@ -210,12 +210,17 @@ def test_a_task_that_others_protect_takes_a_place() -> None:
 @pytest.mark.parametrize(
     ("seen", "policy", "deploying", "why"),
     [
-        (fleet(3, 0, locked="b1 b3"), POLICY, False, "nobody has locked the vote yet"),
-        (fleet(3, 0, locked="b1 b3"), POLICY, True, "a locked quorum is enough"),
+        (
+            fleet(3, 0, locked="b1 b3"),
+            POLICY,
+            False,
+            "the periodic reconciler will lock this voter",
+        ),
+        (fleet(3, 0, locked="b1 b3"), POLICY, True, "only a quorum of voters needs to be locked"),
         (fleet(3, 0, locked="b1 b3"), Policy(reconcile=False), False, "reconcile is false"),
-        (fleet(3, 0, locked="b1 b3", silent="b2"), POLICY, False, "b2 does not answer"),
+        (fleet(3, 0, locked="b1 b3", silent="b2"), POLICY, False, "b2 did not respond"),
         (fleet(3, 0, locked="b1 b3", gone="b2"), POLICY, False, "the task has stopped"),
-        (fleet(3, 0, locked="b1 b3", desired=2), POLICY, False, "(2), and 2 are protected"),
+        (fleet(3, 0, locked="b1 b3", desired=2), POLICY, False, "(2), with 2 already protected"),
     ],
 )
 def test_why_a_vote_has_no_lock(
@@ -229,7 +234,7 @@ def test_a_task_that_was_told_to_stop_needs_no_lock() -> None:
     seen = fleet(3, 0, locked="b1 b3", gone="b2")
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
     reasons = unlocked_votes(replace(seen, nodes=nodes), POLICY)
-    assert reasons == {"b2": "AWS is stopping the task, which no lock prevents"}
+    assert reasons == {"b2": "AWS is stopping the task, and a lock cannot prevent that"}
 
 
 def test_the_protection_of_somebody_else_counts_until_it_ends_and_only_while_ecs_shows_it() -> None:

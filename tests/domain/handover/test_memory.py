@@ -128,13 +128,13 @@ def test_a_step_that_is_not_done_is_a_refusal_with_its_answer() -> None:
     assert again.tried(step(StepKind.ADMIT, "g1")) == 2
     assert again.tried(step(StepKind.PROMOTE, "g1")) == 0
     assert again.tried(step(StepKind.ADMIT, "g2")) == 0
-    assert again.refusals_text() == "Tried 2 times in 25 s and not done: admit g1 (still)."
-    assert first.refusals_text() == "Tried once and not done: admit g1 (too many)."
+    assert again.refusals_text() == 'The step "admit g1" failed 2 times in 25 s (still).'
+    assert first.refusals_text() == 'The step "admit g1" failed once (too many).'
 
 
 def test_so_is_a_step_that_is_not_done_though_the_answer_says_so() -> None:
     seen = updated_memory(facts(at(WELL, 5)), remembered(WELL), step(StepKind.ADMIT, "g1"), "")
-    assert seen.refusals[0].why.startswith("it was acknowledged")
+    assert seen.refusals[0].why.startswith("the request was accepted")
 
 
 def test_without_a_memory_the_first_try_has_no_time() -> None:

@@ -100,7 +100,7 @@ def test_green_does_not_vote_unlocked_for_a_task_that_somebody_else_protects() -
     it = Sketch("pinned b1")
     found = planned(it.seen)
     assert (found.decision, len(found.path)) == (PlanDecision.WAIT, 1)
-    assert "somebody else protects b1. Remove that protection" in found.sentence
+    assert "protection on b1 was set outside quorumshift. Remove that protection" in found.sentence
     allowed = planned(it.seen, Policy(allow_unlocked=True))
     assert allowed.path[-1].voters == ("g1", "g2", "g3")
 
@@ -313,7 +313,7 @@ def test_as_many_tasks_as_a_refusal_asks_for_are_enough(lacks: str, tolerance: i
 
     enough = 2 * tolerance + 2
     assert of(enough - 1).decision is PlanDecision.BLOCKED
-    assert f"Run at least {enough} tasks" in of(enough - 1).advice
+    assert f"Run at least {enough} healthy voters" in of(enough - 1).advice
     assert of(enough).decision is PlanDecision.STEP
     assert min(row.tolerance for row in of(enough).path) == tolerance
 
@@ -336,7 +336,9 @@ def situation(goal: str, leader: str = "b1") -> Situation:
 
 
 def test_a_path_needs_a_leader() -> None:
-    with pytest.raises(ValueError, match="a path needs a leader: No node leads"):
+    with pytest.raises(
+        ValueError, match="cannot plan a handover without a leader: There is no leader"
+    ):
         present_row(situation("g1 g2 g3", leader=""))
 
 

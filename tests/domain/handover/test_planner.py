@@ -196,7 +196,9 @@ def test_a_learner_whose_removal_is_refused_stays_and_is_named() -> None:
     observation = fleet(3, 3, voters="b1 b2 b3", learners="g1", locked="b1 b2", leader="b1")
     found = plan(observation, BLUES, ETCD, Policy(), frozenset({(StepKind.REMOVE, "g1")}))
     assert found.decision is PlanDecision.DONE
-    assert found.reason.endswith("Left over as learners: g1, because the removal was refused.")
+    assert found.reason.endswith(
+        "Some learners remain (g1) because the server rejected the removal."
+    )
 
 
 def test_on_the_way_back_a_node_is_admitted_though_a_voter_is_silent_to_us() -> None:
@@ -245,7 +247,10 @@ def test_a_goal_that_has_vanished_is_refused() -> None:
     gone = Goal(frozenset({"g1", "g2", "g9"}))
     found = plan(fleet(3, 3), gone, ETCD, Policy())
     assert found.decision is PlanDecision.BLOCKED
-    assert found.sentence == "The tasks of g9 have stopped. Plan for the tasks that exist."
+    assert (
+        found.sentence
+        == "No task is running at g9 any more. Create a new plan for the running tasks."
+    )
 
 
 def test_a_row_tells_the_tolerance_after_losses() -> None:
@@ -302,7 +307,8 @@ def test_an_unworkable_cluster_is_not_changed(goal: Goal) -> None:
 def test_voters_that_are_behind_are_waited_for_and_named() -> None:
     found = plan(fleet(3, 3, behind="b2 b3"), GREENS, ETCD, Policy())
     assert (found.decision, found.step, found.advice) == (PlanDecision.WAIT, None, "")
-    assert found.reason.startswith("The quorum of 2 is lost (b2 is 1,000 entries behind")
+    assert found.reason.startswith("The quorum is lost (b2 is 1,000 log entries behind")
+    assert found.reason.endswith("Healthy voters required: 2.")
     assert [row.tolerance for row in found.path] == [-1]
 
 
@@ -335,19 +341,19 @@ def test_a_renewal_comes_first_unless_locks_are_refused() -> None:
 def test_all_ended_tasks_of_the_goal_are_named_in_order() -> None:
     goal = Goal(frozenset(f"g{at}" for at in range(1, 10)))
     found = plan(fleet(3, 2, learners="g2", gone="g2"), goal, ETCD, Policy())
-    assert found.reason == "The tasks of g2, g3, g4, g5, g6, g7, g8, g9 have stopped."
+    assert found.reason == "No task is running at g2, g3, g4, g5, g6, g7, g8, g9 any more."
 
 
 def test_an_alarm_blocks_a_goal_with_a_single_green_voter() -> None:
     found = plan(Sketch("ringing b1").seen, Goal(frozenset({"b1", "b2", "g1"})), ETCD, Policy())
-    assert found.advice == "Clear it, then start again."
+    assert found.advice == "Clear the alarm, then try again."
 
 
 def test_nobody_is_told_to_stop_a_task_that_has_ended() -> None:
     seen = fleet(3, 3, locked="b1 b2")
     seen = replace(seen, nodes=(*seen.nodes[:-1], replace(seen.nodes[-1], task=None)))
     found = plan(seen, Goal(frozenset({"g1", "g2"})), ETCD, Policy())
-    assert found.reason == "Only 2 of 3 green tasks exist; ECS is starting the others."
+    assert found.reason == "Waiting for ECS to start the green tasks (2 of 3 so far)."
 
 
 # What a turn decides besides the plan. Whole handovers: tests/usecases/test_iterations.py.

@@ -110,7 +110,7 @@ def test_a_rollback_that_begins_says_why_and_who_ended_it(running: bool, says: s
     assert said.subject == "sample: rolling back (CheckFailed)"
     assert says in said.message
     assert "AfterInstall failed: RuntimeError: boom" in said.message
-    assert "sample:11 gets back the traffic" in said.message
+    assert "Traffic and any transferred votes return to sample:11" in said.message
 
 
 def test_names_are_quoted_for_the_shell() -> None:
@@ -135,9 +135,9 @@ def test_a_message_needs_little_data() -> None:
 WHOLE = """\
 sample: done
 
-asked for:   image v12
+request:     image v12
 description: new menu
-asked by:    run 7
+started by:  run 7
 replaces:    d-0, which was preempted
 from:        sample:11
 to:          sample:12
@@ -196,7 +196,7 @@ def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
     assert text.startswith(
         "Deployment d-1 has started: the new revision will replace the old revision."
     )
-    assert text.endswith("before the old tasks stop, it is rolled back.")
+    assert text.endswith("before the old tasks stop, the deployment rolls back.")
 
 
 def test_a_message_without_an_executions_data_still_names_what_it_is_about() -> None:
@@ -218,18 +218,18 @@ def test_it_says_what_is_left_who_has_the_longest_log_and_what_not_to_do() -> No
     message = quorum_lost("sample", lost(without_quorum(5, silent="b2", gone="b3 b4", logs=LOGS)))
     assert message.subject == "sample: the Raft cluster has lost its quorum"
     for line in (
-        "  b5 answers; its log ends at term 7, index 1,204, the longest known",
-        "  b1 answers; its log ends at term 7, index 1,203",
-        "  b2 does not answer, but its task runs",
-        "  b3 is gone: its task has ended, and its disk with it",
+        "  b5 responded, and its log ends at term 7, index 1,204 (the longest known log)",
+        "  b1 responded, and its log ends at term 7, index 1,203",
+        "  b2 did not respond, and its task is running",
+        "  b3 is gone: its task stopped and its disk was deleted",
     ):
         assert line in message.message.splitlines()
-    for sentence in ("do not deploy", "do not scale in", "do not remove members by hand"):
-        assert sentence in message.message
+    warning = "Do not stop or restart tasks, deploy, scale in, or remove members manually."
+    assert warning in message.message
 
 
 def test_only_a_quorum_that_can_come_back_is_said_to_come_back() -> None:
-    hope = "comes back by itself"
+    hope = "the quorum is restored automatically"
     assert hope in quorum_lost("sample", lost(without_quorum(3, silent="b2 b3"))).message
     assert hope not in quorum_lost("sample", lost(without_quorum(3, gone="b2 b3"))).message
 
@@ -244,17 +244,17 @@ def test_the_commands_for_a_lost_quorum_can_be_typed() -> None:
 
 def test_it_counts_the_voters_that_answer() -> None:
     for gone, says in (
-        ("b2 b3 b4 b5", "1 of 5 voters answers"),
-        ("b3 b4 b5", "2 of 5 voters answer"),
+        ("b2 b3 b4 b5", "1 of 5 voters responded"),
+        ("b3 b4 b5", "2 of 5 voters responded"),
     ):
         said = quorum_lost("sample", lost(without_quorum(5, gone=gone)))
-        assert f": {says}, and 3 must agree." in said.message
+        assert f": {says} (3 required)." in said.message
 
 
 def test_a_task_that_was_told_to_stop_still_runs() -> None:
     found = lost(without_quorum(3, silent="b2 b3"))
     b2, b3 = (replace(node, ready=False) for node in found.unreachable)
     assert list(voter_lines(replace(found, unreachable=(b2, replace(b3, stopping=True)))))[1:] == [
-        "b2 does not answer, but its task is not ready",
-        "b3 does not answer, but its task runs",
+        "b2 did not respond, and its task is not ready",
+        "b3 did not respond, and its task is running",
     ]

@@ -58,11 +58,11 @@ def observed(checks: tuple[HookResult, ...]) -> dict[str, Any]:
 
 
 def test_a_success_has_neither_error_nor_cause() -> None:
-    serving = {"serving": "sample:12 serves all traffic: 3 healthy targets", "checks": []}
+    serving = {"serving": "sample:12 is serving all traffic (3 healthy targets)", "checks": []}
     outcome = SAYS.deployed(state(outcome=serving))
     assert (outcome.error, outcome.cause) == ("", "")
     assert outcome.subject == "sample: deployed"
-    for part in ("sample:12 serves all traffic", "new menu", "run 7", "sample:11", "d-1"):
+    for part in ("sample:12 is serving all traffic", "new menu", "run 7", "sample:11", "d-1"):
         assert part in outcome.message
 
 
@@ -75,11 +75,11 @@ def test_a_replaced_deployment_is_not_called_rolled_back() -> None:
         "ReplacedByAnother",
         "sample: replaced (ReplacedByAnother)",
     )
-    assert "now belong to deployment d-9" in outcome.cause
+    assert "Deployment d-9 has taken over" in outcome.cause
     assert "was rolled back" not in outcome.cause
     before = SAYS.rolling_back(seen, Policy())
     assert before.subject == "sample: replaced (ReplacedByAnother)"
-    assert "gets back the traffic" not in before.message
+    assert "Traffic and any transferred votes return" not in before.message
 
 
 def test_evidence_that_came_late_still_explains_the_rollback() -> None:
@@ -93,7 +93,7 @@ def test_evidence_that_came_late_still_explains_the_rollback() -> None:
 
 def test_without_a_measurement_no_message_says_which_revision_serves() -> None:
     outcome = SAYS.rolled_back(state(observation=observed((SAID_NO,))), Policy())
-    assert "The traffic should go to sample:11, which was not measured" in outcome.cause
+    assert "Traffic should be going to sample:11, but this was not verified" in outcome.cause
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,7 @@ def test_without_a_measurement_no_message_says_which_revision_serves() -> None:
         ({"Error": "X", "Cause": '{"errorMessage": ""}'}, '{"errorMessage": ""}'),
         ({"Error": "X", "Cause": ""}, "the cause is unknown"),
         ({"Error": "X"}, "the cause is unknown"),
-        ({"Error": "States.HeartbeatTimeout"}, "a function timed out"),
+        ({"Error": "States.HeartbeatTimeout"}, "a Lambda function timed out"),
         ({"Error": "States.Timeout", "Cause": "told"}, "told"),
     ],
 )
@@ -141,23 +141,26 @@ def test_a_success_after_a_stop_says_why_it_was_stopped() -> None:
     seen = observed(())
     cause = seen["meaning"]["cause"].rstrip(". ")
     outcome = SAYS.deployed(state(stop={}, observation=seen))
-    assert f"It should have been stopped ({cause}), but had already succeeded" in outcome.message
+    assert (
+        f"A stop was requested ({cause}), but the deployment had already succeeded"
+        in outcome.message
+    )
     caught = {"Error": "X", "Cause": json.dumps({"errorMessage": "no service."})}
     outcome = SAYS.deployed(state(stop={}, observation=seen, failure=caught))
-    assert "It should have been stopped (no service), but" in outcome.message
+    assert "A stop was requested (no service), but" in outcome.message
     assert "(the cause is unknown)" in SAYS.deployed(state(stop={})).message
-    assert "have been stopped" not in SAYS.deployed(state(observation=seen)).message
+    assert "stop was requested" not in SAYS.deployed(state(observation=seen)).message
 
 
 def test_nothing_is_claimed_about_what_belongs_to_another_deployment() -> None:
-    serving = {"serving": "sample:12 serves all traffic: 3 healthy targets"}
+    serving = {"serving": "sample:12 is serving all traffic (3 healthy targets)"}
     good = SAYS.deployed(state(outcome=serving), "d-9")
-    assert "sample:12 was deployed. Traffic, votes" in good.message
+    assert "sample:12 was deployed. Deployment d-9 has taken over" in good.message
     bad = SAYS.rolled_back(state(observation=observed((SAID_NO,))), Policy(), "d-9")
-    assert "It was rolled back. Traffic, votes" in bad.cause
+    assert "The deployment was rolled back. Deployment d-9 has taken over" in bad.cause
     for outcome in (good, bad):
-        assert "serves all traffic" not in outcome.message
-        assert "votes, locks and scaling now belong to deployment d-9" in outcome.message
+        assert "is serving all traffic" not in outcome.message
+        assert "so traffic, voters, locks and scaling were not checked" in outcome.message
 
 
 def test_a_failure_tells_what_was_seen_before_it_and_what_can_be_done() -> None:
@@ -189,7 +192,7 @@ def test_after_a_deployment_that_cannot_be_undone_nobody_is_told_to_go_back() ->
     said = SAYS.deployed(one_way).message
     assert "It cannot be rolled back: sample:11 may be unable to read the data." in said
     assert "quorumshift rollback" not in said
-    assert "After that it cannot be undone." in SAYS.started(one_way).message
+    assert "After that, it cannot be rolled back." in SAYS.started(one_way).message
     assert "quorumshift rollback" in SAYS.deployed(state()).message
 
 
@@ -240,9 +243,9 @@ def test_what_made_a_poll_stop_the_rollout_stays_the_reason() -> None:
 @pytest.mark.parametrize(
     ("error", "room", "advice"),
     [
-        ("Runtime.ExitError", "", "Read the function's log"),
-        ("Sandbox.Timedout", "", "Read the function's log"),
-        ("States.Timeout", "", "Read the function's log"),
+        ("Runtime.ExitError", "", "Check the Lambda function's logs"),
+        ("Sandbox.Timedout", "", "Check the Lambda function's logs"),
+        ("States.Timeout", "", "Check the Lambda function's logs"),
         ("DeploymentActive", "free", "That deployment started after"),
         ("DeploymentActive", "wait", ""),
     ],
@@ -259,7 +262,7 @@ def test_an_error_without_advice_of_its_own_gets_some(error: str, room: str, adv
         ({"room": {}}, ""),
         (
             {"room": {"deployment": "d-0", "stopped": True}},
-            ", except that deployment d-0 was preempted and is rolled back",
+            ", except that deployment d-0 was preempted and is rolling back",
         ),
         ({}, ", except that a running deployment may have been preempted"),
     ],

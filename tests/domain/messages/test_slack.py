@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorumshift.domain.messages.notice import Event
 from quorumshift.domain.messages.slack import LONGEST_TEXT, MOST_BLOCKS, as_slack
 from tests.domain.messages.test_notice import EXECUTION, MESSAGES
 
@@ -28,6 +29,8 @@ def test_every_message_has_its_title_its_columns_and_its_link(which: str) -> Non
     assert title == f"*{said.subject}*"
     assert as_slack(said.subject, said.message)["text"] == said.subject
     assert said.subject not in rest
+    if said.event in (Event.ROLLING_BACK, Event.ROLLED_BACK):
+        assert re.match(r"Roll(ing|ed) back to revision sample:11: ", rest.pop(0))
     assert rest[0].startswith("```\n")
     assert rest[0].endswith("\n```")
     assert "deployment:  d-1" in rest[0]
@@ -117,4 +120,4 @@ def test_every_text_stays_within_slacks_limits(text: str, before: str) -> None:
 
 
 def test_an_empty_message_has_a_title_all_the_same() -> None:
-    assert texts("", " ") == ["*An empty message*"]
+    assert texts("", " ") == ["*(empty message)*"]

@@ -50,9 +50,13 @@ def test_a_cluster_from_before_the_record_is_recorded(seen, tasks):
 @pytest.mark.parametrize(
     ("seen", "tasks", "says"),
     [
-        (replace(SEEN, desired=5), FRESH, "wants 5 tasks of one revision, and has 3"),
-        (replace(SEEN, desired=0, nodes=()), {}, "wants no tasks"),
-        (with_c(colour=Colour.GREEN), FRESH, "of one revision"),
+        (
+            replace(SEEN, desired=5),
+            FRESH,
+            "needs 5 tasks on the same revision, and the service is running 3",
+        ),
+        (replace(SEEN, desired=0, nodes=()), {}, "desired count is 0"),
+        (with_c(colour=Colour.GREEN), FRESH, "on the same revision"),
         (SEEN, FRESH | {"stopping": None}, "from stopping"),
     ],
 )

@@ -82,9 +82,9 @@ def test_locks_that_are_not_wanted_are_not_missed(case: str) -> None:
 
 
 def test_a_gap_says_what_to_do_and_by_when() -> None:
-    assert Gap("x", "It broke", "mend it").sentence == "It broke; act now: mend it."
+    assert Gap("x", "It broke", "mend it").sentence == "It broke. Act now: mend it."
     assert Gap("x", "It broke", "mend it", 90_000).sentence == (
-        "It broke; act before 1970-01-02 01:00 UTC, when the first vote lock expires: mend it."
+        "It broke. Act before the first lock expires at 1970-01-02 01:00 UTC: mend it."
     )
 
 

@@ -42,9 +42,9 @@ def test_the_voter_with_the_longest_log_starts_again_alone() -> None:
     assert found.decision is RecoveryDecision.RESTART
     assert (found.address, found.raft_id) == ("b5", "id-b5")
     lost, others = found.costs
-    assert "Writes that only b2, b3 and b4 had are lost for good" in lost
+    assert "Writes that reached only b2, b3 and b4 will be permanently lost" in lost
     assert "b5 has everything up to term 7, index 1,003" in lost
-    assert others == "b1 will drop its data, and join again."
+    assert others == "b1 will discard its data and rejoin."
 
 
 def test_a_voter_that_aws_ends_soon_is_the_last_choice() -> None:
@@ -68,7 +68,7 @@ def test_a_voter_outside_the_service_is_left_to_a_person() -> None:
     )
     found = plan(replace(LOST, nodes=nodes))
     assert found.decision is RecoveryDecision.BY_HAND
-    assert found.reason.startswith("b5 votes and answers, but is no task of the service")
+    assert found.reason.startswith("b5 is a running voter outside this ECS service")
 
 
 @pytest.mark.parametrize(
@@ -90,7 +90,7 @@ def test_nothing_is_done_while_a_quorum_may_be_there_or_come_back(
     found = plan(seen, **data)
     assert found.decision is RecoveryDecision.WAIT
     assert found.raft_id == ""
-    assert "A quorum may still be there" in found.reason
+    assert "The quorum may be intact" in found.reason
 
 
 @pytest.mark.parametrize(
@@ -117,10 +117,8 @@ def test_a_learner_of_the_lost_cluster_does_not_hold_the_way_back_up(
         assert not any("longer log" in cost for cost in found.costs)
         ahead = replace(learner, report=replace(report, last_index=1004))
         more = plan(replace(LOST, nodes=(b1, *others, ahead)), g1=True)
-        assert "g1 is a learner with a longer log, up to term 7, index 1,004." in " ".join(
-            more.costs
-        )
-        assert "b1 and g1 will drop their data, and join again." in found.costs
+        assert "Learner g1 has a longer log, up to term 7, index 1,004." in " ".join(more.costs)
+        assert "b1 and g1 will discard their data and rejoin." in found.costs
 
 
 def test_nothing_is_done_with_a_quorum() -> None:
@@ -131,7 +129,7 @@ def test_nothing_is_done_with_a_quorum() -> None:
 def test_a_service_that_does_not_offer_it_is_told_what_a_person_can_do() -> None:
     found = plan_recovery(LOST, None)
     assert found.decision is RecoveryDecision.BY_HAND
-    assert "docs/reference/recovery.md" in found.reason.split()
+    assert found.reason.endswith("see docs/reference/recovery.md.")
     assert found.lost is not None
 
 
@@ -143,7 +141,7 @@ def test_a_service_that_does_not_offer_it_is_told_what_a_person_can_do() -> None
 def test_only_a_snapshot_helps_if_nobody_is_left(seen: ClusterObservation) -> None:
     found = plan(seen)
     assert (found.decision, found.all_lost) == (RecoveryDecision.BY_HAND, True)
-    assert "only a snapshot" in found.reason.lower()
+    assert "restore from a snapshot" in found.reason.lower()
 
 
 SNAPSHOT = SavedSnapshot("s3://kept/2026-12-21/one.db", "2026-12-21 04:00 UTC", 20_000)
@@ -163,8 +161,11 @@ def test_if_no_voter_is_left_a_task_starts_from_the_last_snapshot() -> None:
     found = restore()
     assert found.decision is RecoveryDecision.RESTORE
     assert (found.address, found.way) == ("b4", SNAPSHOT.location)
-    assert "is of 2026-12-21 04:00 UTC: s3://kept/2026-12-21/one.db (20,000 bytes)" in found.reason
-    cost = "Everything that was written after 2026-12-21 04:00 UTC is lost for good."
+    assert (
+        "is s3://kept/2026-12-21/one.db (20,000 bytes), saved at 2026-12-21 04:00 UTC"
+        in found.reason
+    )
+    cost = "All writes after 2026-12-21 04:00 UTC will be permanently lost."
     assert found.costs == (cost,)
     ends = tuple(replace(node, stopping=node.address == "b4") for node in ALL_LOST.nodes)
     assert restore(replace(ALL_LOST, nodes=ends)).address == "b5", "AWS ends the other one"
@@ -172,12 +173,12 @@ def test_if_no_voter_is_left_a_task_starts_from_the_last_snapshot() -> None:
 
 def test_whoever_agrees_to_a_snapshot_reads_who_saved_it() -> None:
     reason = restore().reason
-    assert "The execution one saved it, before it deployed anything." in reason
-    assert "If that was a rollback, it holds the data as the bad version left them" in reason
+    assert "It was saved before execution one deployed anything." in reason
+    assert "was a rollback, the snapshot includes the bad version's changes" in reason
     assert snapshot_name("040000", "b1") == "recover-040000-b1", "as earlier versions saved it"
     own = replace(SNAPSHOT, location="s3://kept/2026-12-21/recover-040000-b1.db")
     reason = restore(newest=own).reason
-    assert "An earlier `quorumshift recover` saved it." in reason
+    assert "It was saved by an earlier `quorumshift recover`." in reason
     assert "execution" not in reason
 
 
@@ -189,7 +190,7 @@ def test_without_a_snapshot_or_a_task_only_a_person_can_help() -> None:
 def test_a_snapshot_is_not_used_before_every_task_has_answered() -> None:
     found = restore(b5=None)
     assert (found.decision, found.starting, found.way) == (RecoveryDecision.WAIT, True, "")
-    assert "b5 does not report whether there are data" in found.reason
+    assert "b5 does not report whether any Raft data is left" in found.reason
 
 
 def test_data_that_are_left_are_better_than_a_snapshot() -> None:
@@ -217,7 +218,7 @@ def changed(seen: ClusterObservation, address: str, **fields: Any) -> ClusterObs
 def test_a_log_that_is_as_long_is_not_called_longer() -> None:
     found = plan(changed(without_quorum(5, gone="b2 b3 b4"), "b1", task=None, stopping=True))
     assert found.address == "b5"
-    assert found.costs[1:] == ("b1 will drop its data, and join again.",)
+    assert found.costs[1:] == ("b1 will discard its data and rejoin.",)
 
 
 def test_a_task_that_was_told_to_stop_counts_until_it_has_ended() -> None:
@@ -249,7 +250,7 @@ def with_learner(seen: ClusterObservation, follows: str | None) -> ClusterObserv
 @pytest.mark.parametrize("follows", [None, "id-unlisted"])
 def test_a_learner_without_a_known_leader_only_joins_again(follows: str | None) -> None:
     found = plan(with_learner(LOST, follows), g1=True)
-    assert found.costs[1:] == ("b1 and g1 will drop their data, and join again.",)
+    assert found.costs[1:] == ("b1 and g1 will discard their data and rejoin.",)
 
 
 def test_a_learner_may_be_part_of_a_cluster_if_it_or_its_running_leader_is_silent() -> None:
@@ -260,10 +261,10 @@ def test_a_learner_may_be_part_of_a_cluster_if_it_or_its_running_leader_is_silen
 
 def test_the_reason_says_who_was_seen_and_how_many() -> None:
     for found, says in (
-        (plan(fleet(3, 0, silent="b3")), "2 of 3 voters answer, and they are a quorum."),
-        (plan(fleet(0, 0)), "Nobody knows who votes. No node answers. If"),
-        (plan(LOST, b6=None), "b6 does not answer, but its task runs."),
-        (plan(LOST, b6=None, b7=None), "b6 and b7 do not answer, but their tasks run."),
+        (plan(fleet(3, 0, silent="b3")), "The cluster has a quorum: 2 of 3 voters responded."),
+        (plan(fleet(0, 0)), "Cannot read the member list. No node responded. If"),
+        (plan(LOST, b6=None), "b6 is still running but not responding."),
+        (plan(LOST, b6=None, b7=None), "b6 and b7 are still running but not responding."),
         (restore(b4=None, b5=None), "b4 and b5 do not report"),
         (restore(b5=True), "Do not stop it."),
         (restore(b4=True, b5=True), "Do not stop them."),

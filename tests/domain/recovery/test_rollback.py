@@ -57,44 +57,48 @@ ALONE = replace(STOPPED, undone_by=None)
 @pytest.mark.parametrize(
     ("changes", "decision", "says"),
     [
-        ({}, "done", "d-2 has ended well"),
-        ({"undo": replace(UNDONE, progress=Progress.RUNNING)}, "wait", "under way"),
-        ({"undo": replace(UNDONE, progress=Progress.FAILED)}, "failed", "d-2 ended failed"),
+        ({}, "done", "d-2 succeeded"),
+        ({"undo": replace(UNDONE, progress=Progress.RUNNING)}, "wait", "in progress"),
+        (
+            {"undo": replace(UNDONE, progress=Progress.FAILED)},
+            "failed",
+            "d-2 ended with status failed",
+        ),
         ({"deployment": replace(STOPPED, progress=Progress.RUNNING)}, "wait", "being stopped"),
-        ({"deployment": ALONE, "undo": None}, "done", "nothing had to be rolled back"),
+        ({"deployment": ALONE, "undo": None}, "done", "nothing to roll back"),
         (
             {"deployment": ALONE, "undo": None, "waited": 10},
             "done",
-            "nothing had to be rolled back",
+            "nothing to roll back",
         ),
-        ({"deployment": ALONE, "undo": None, "waited": 9}, "wait", "not started the rollback yet"),
+        ({"deployment": ALONE, "undo": None, "waited": 9}, "wait", "rollback has not started yet"),
         (
             {"deployment": replace(ALONE, replaced_by="d-3"), "cluster": cluster(green=GREEN)},
             "done",
-            "d-3 took its place",
+            "d-3 superseded this one",
         ),
         (
             {"deployment": ALONE, "undo": None, "cluster": cluster(green=GREEN)},
             "wait",
-            "has not started the rollback",
+            "the rollback has not started",
         ),
         (
             {"deployment": ALONE, "undo": None, "cluster": cluster(green=GREEN), "waited": GRACE},
             "failed",
-            "3 green tasks still run",
+            "3 green tasks are still running",
         ),
         (
             {"deployment": Deployment("d-1", Progress.RUNNING, unstoppable=True)},
             "wait",
-            "blue is stopping",
+            "blue tasks are terminating",
         ),
         ({"reverse_handovers": ReverseHandovers(running=True)}, "wait", "handed back"),
-        ({"cluster": cluster(membership=Membership.LOCAL)}, "wait", "no quorum confirms"),
-        ({"cluster": cluster(membership=Membership.UNKNOWN)}, "wait", "no quorum confirms"),
+        ({"cluster": cluster(membership=Membership.LOCAL)}, "wait", "not confirmed by a quorum"),
+        ({"cluster": cluster(membership=Membership.UNKNOWN)}, "wait", "not confirmed by a quorum"),
         (
             {"cluster": cluster(membership=Membership.UNKNOWN), "waited": 3600},
             "failed",
-            "after 60 minutes no quorum confirms",
+            "after 60 minutes: the member list is not confirmed by a quorum",
         ),
     ],
 )
@@ -114,7 +118,7 @@ def test_a_deployment_that_has_succeeded_is_not_rolled_back(waited: int) -> None
 
 def test_no_votes_go_back_once_another_deployment_has_started() -> None:
     voting = cluster(green=GREEN, voters=("b1", "b2", "g1"))
-    meaning = assess_rollback(seen(cluster=voting, superseded="d-9 is under way"))
+    meaning = assess_rollback(seen(cluster=voting, superseded="d-9 is in progress"))
     assert meaning.decision is RollbackDecision.DONE
 
 

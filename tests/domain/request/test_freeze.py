@@ -73,14 +73,14 @@ def test_each_week_is_like_the_first(begin: int, lasts: int, now: int) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("Friday 16:00 - Mon 06:00", "is not a period like"),
-        ("Fri 24:00 - Mon 06:00", "is not a period like"),
-        ("Fri 16:00 - Fri 16:00", "begins when it ends"),
+        ("Friday 16:00 - Mon 06:00", "is not a valid period"),
+        ("Fri 24:00 - Mon 06:00", "is not a valid period"),
+        ("Fri 16:00 - Fri 16:00", "starts and ends at the same time"),
         ("2027-01-02 - 2026-12-23", "ends before it begins"),
         ("2026-12-23 - 2026-12-22", "ends before it begins"),
-        ("2026-02-30 - 2026-03-01", "^2026-02-30 is no day of the calendar$"),
-        ("2026-02-01 - 9999-12-31", "^9999-12-31 is too far away; write an earlier year$"),
-        ("2026-02-01 - 2026-13-01 08:00", "^2026-13-01 is no day of the calendar$"),
+        ("2026-02-30 - 2026-03-01", "^2026-02-30 is not a valid date$"),
+        ("2026-02-01 - 9999-12-31", "^9999-12-31 is too far in the future; use an earlier year$"),
+        ("2026-02-01 - 2026-13-01 08:00", "^2026-13-01 is not a valid date$"),
     ],
 )
 def test_what_is_no_time_is_refused(text: str, said: str) -> None:
@@ -102,7 +102,7 @@ def test_without_time_zones_utc_is_read_and_any_other_zone_is_frozen(
     monkeypatch.setattr(zoneinfo, "ZoneInfo", missing)
     assert why_frozen("2026-12-23 - 2027-01-02", "UTC", 0) == ""
     assert why_frozen("2026-12-23 - 2027-01-02", "Asia/Tokyo", 0) == (
-        "nobody knows here what time it is in Asia/Tokyo; write deployment.freeze in UTC"
+        "time zone Asia/Tokyo is not available on this system; specify deployment.freeze in UTC"
     )
 
 

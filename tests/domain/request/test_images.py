@@ -62,15 +62,15 @@ def test_a_task_definitions_image_is_read_as_a_runtime_does(image: str, whose: s
 )
 def test_what_only_looks_like_the_services_own_is_not(image: str) -> None:
     assert not is_own(as_pulled(image), OWN)
-    with pytest.raises(InvalidRequest, match=r"add the repository to \[images\] allow"):
+    with pytest.raises(InvalidRequest, match=r"add its repository to \[images\] allow"):
         refuse_stranger(as_pulled(image), image, OWN, ())
 
 
 @pytest.mark.parametrize(
     ("image", "says"),
     [
-        ("nginx", "from Docker Hub, and has no usable tag"),
-        ("ghcr.io/o/r", "'latest' is never assumed"),
+        ("nginx", "Docker Hub image .* has no valid tag"),
+        ("ghcr.io/o/r", "does not default to 'latest'"),
     ],
 )
 def test_no_tag_is_refused_for_what_it_is(image: str, says: str) -> None:
@@ -113,7 +113,7 @@ def test_what_is_allowed_is_the_repository_or_all_below(
 
 def test_a_tag_of_another_repository_is_refused_for_that() -> None:
     image = "111122223333.dkr.ecr.eu-west-1.amazonaws.com/app:7"
-    with pytest.raises(InvalidRequest, match=r"name it with its digest, 1111.*/app@sha256:"):
+    with pytest.raises(InvalidRequest, match=r"specify it as 1111.*/app@sha256:"):
         refuse_unpinned(as_pulled(image), image, OWN)
     refuse_unpinned(as_pulled(f"{OWN}:7"), f"{OWN}:7", OWN)
     refuse_unpinned(as_pulled(f"ghcr.io/o/r:7@{DIGEST}"), "", OWN)
@@ -156,7 +156,7 @@ def test_hosts_are_compared_as_hosts_are() -> None:
 @pytest.mark.parametrize("image", ["other:v7", f"other@{DIGEST}", "team/app:v7"])
 def test_a_short_reference_to_another_repository_is_refused(image: str) -> None:
     with pytest.raises(
-        InvalidRequest, match="names no registry, and is not this service's repository"
+        InvalidRequest, match="has no registry and does not match this service's repository"
     ):
         complete(image, OWN)
 
@@ -168,9 +168,12 @@ def test_a_whole_reference_stays_as_it_is() -> None:
 
 def test_a_stranger_is_told_what_would_be_taken() -> None:
     image = f"ghcr.io/o/r@{DIGEST}"
-    with pytest.raises(InvalidRequest, match=f"only deploys images from {OWN}; push it there"):
+    with pytest.raises(
+        InvalidRequest,
+        match=f"only allows images from {OWN}. Push the image to an allowed repository",
+    ):
         refuse_stranger(as_pulled(image), image, OWN, ())
-    with pytest.raises(InvalidRequest, match=f"images from {OWN}, a.io/b, c.io/d; push"):
+    with pytest.raises(InvalidRequest, match=f"images from {OWN}, a.io/b, c.io/d. Push"):
         refuse_stranger(as_pulled(image), image, OWN, ("a.io/b", "c.io/d"))
 
 
@@ -205,11 +208,11 @@ def test_an_image_is_there_or_is_waited_for() -> None:
 @pytest.mark.parametrize(
     ("build", "says"),
     [
-        (RUNS, "it was still running after 60 minutes"),
+        (RUNS, "the build timed out after 60 minutes"),
         (replace(DONE, succeeded=False, phase="BUILD", said="exit 2"), r"\(phase BUILD\): exit 2"),
         (replace(DONE, commit="f" * 40), f"checked out {'f' * 40} instead of {COMMIT}"),
         (replace(DONE, commit=""), "an unknown commit"),
-        (replace(DONE, image=""), "did not report the image"),
+        (replace(DONE, image=""), "did not report an image"),
     ],
 )
 def test_a_build_without_the_image_that_was_asked_for_has_failed(

@@ -98,7 +98,9 @@ def test_the_service_says_whether_a_person_must_approve_unless_the_request_does(
     ):
         assert parse_request(given, DEFAULT, approval=(second,)).approval == waits
     for wrong in (second, ["before-votes"], [[]], {}, None, 1):
-        with pytest.raises(InvalidRequest, match=r"approval: .* a list of before-traffic and "):
+        with pytest.raises(
+            InvalidRequest, match=r"approval: .* a list containing before-traffic and/or "
+        ):
             parse_request({"approval": wrong}, DEFAULT)
 
 
@@ -115,28 +117,31 @@ def test_a_request_survives_the_state_machine() -> None:
         (None, "must be a JSON object, not null"),
         ({"imgae": "v2"}, "imgae: unknown key; did you mean image?"),
         ({"cluster": "prod"}, "cluster: unknown key; allowed: source, image"),
-        ({"image": "v2", "taskDefinition": "current"}, "image and taskDefinition: only one"),
-        ({"image": "v2", "source": {}}, "source and image: only one"),
-        ({"image": None}, "image: expected text, not null"),
-        ({"image": 2}, "image: expected text, not a number"),
-        ({"image": ""}, "image: is empty"),
+        (
+            {"image": "v2", "taskDefinition": "current"},
+            "image and taskDefinition: cannot be used together",
+        ),
+        ({"image": "v2", "source": {}}, "source and image: cannot be used together"),
+        ({"image": None}, "image: expected a string, not null"),
+        ({"image": 2}, "image: expected a string, not a number"),
+        ({"image": ""}, "image: must not be empty"),
         ({"image": f"{REPOSITORY}"}, "add a tag or a digest"),
         ({"image": "a/b@sha256:12"}, "64 hex digits"),
-        ({"image": "a b"}, "a tag only has letters"),
-        ({"image": "a/B:c"}, "image: 'a/B:c' is not usable"),
-        ({"image": "a_b.example/c:d"}, "write <registry>/<name>:<tag>"),
-        ({"image": "a/b:c d"}, "write <registry>/<name>:<tag>"),
-        ({"image": "x" * 513}, "513 characters are too many"),
-        ({"taskDefinition": "x" * 513}, "513 characters are too many"),
-        ({"whenBusy": "wait"}, "'wait' is not usable; write fail, skip"),
-        ({"source": {"repository": 7, "commit": ""}}, "source.repository: expected text"),
-        ({"source": {"repository": "a/b", "commit": ""}}, "source.commit: is empty"),
+        ({"image": "a b"}, "a tag can contain only letters"),
+        ({"image": "a/B:c"}, "image: 'a/B:c' is not valid"),
+        ({"image": "a_b.example/c:d"}, "use <registry>/<name>:<tag>"),
+        ({"image": "a/b:c d"}, "use <registry>/<name>:<tag>"),
+        ({"image": "x" * 513}, "too long (513 characters"),
+        ({"taskDefinition": "x" * 513}, "too long (513 characters"),
+        ({"whenBusy": "wait"}, "'wait' is not valid; use fail, skip"),
+        ({"source": {"repository": 7, "commit": ""}}, "source.repository: expected a string"),
+        ({"source": {"repository": "a/b", "commit": ""}}, "source.commit: must not be empty"),
         ({"taskDefinition": "sample"}, "family:revision"),
         ({"taskDefinition": "sample:0"}, "family:revision"),
-        ({"taskDefinition": ARN.replace("ecs", "ec2")}, "a revision's ARN"),
-        ({"description": "x" * 201}, "description: 201 characters are too many; shorten it to 200"),
+        ({"taskDefinition": ARN.replace("ecs", "ec2")}, "a task definition ARN"),
+        ({"description": "x" * 201}, "description: too long (201 characters, limit 200)"),
         ({"description": "a\nb"}, "control character"),
-        ({"deploymentConfig": "no spaces"}, "a configuration's name"),
+        ({"deploymentConfig": "no spaces"}, "the name of a CodeDeploy deployment configuration"),
         ({"taskDefinition": "a:1", "ignoreAlarms": "yes"}, "ignoreAlarms: expected true or false"),
         ({"ignoreFiringAlarms": "yes"}, "ignoreFiringAlarms: expected true or false"),
         (
@@ -147,9 +152,9 @@ def test_a_request_survives_the_state_machine() -> None:
             {"taskDefinition": "previous", "ignoreAlarms": True, "irreversible": True},
             "ignoreAlarms and irreversible",
         ),
-        ({"image": "v2", "skipBake": True}, "skipBake: is only for a rollback"),
+        ({"image": "v2", "skipBake": True}, "skipBake: only allowed when rolling back"),
         ({"taskDefinition": ARN, "skipBake": "yes"}, "skipBake: expected"),
-        ({"image": "v2", "skipSnapshot": True}, "skipSnapshot: is only for a rollback"),
+        ({"image": "v2", "skipSnapshot": True}, "skipSnapshot: only allowed when rolling back"),
         (
             {"taskDefinition": "previous", "skipSnapshot": True, "whenBusy": "skip"},
             "skipSnapshot and whenBusy skip",
@@ -157,7 +162,7 @@ def test_a_request_survives_the_state_machine() -> None:
         ({"source": "main"}, "source: expected an object"),
         ({"source": {"repository": "a/b"}}, "source.commit: missing"),
         ({"source": {"repository": "a/b", "commit": "main"}}, "not a branch"),
-        ({"source": {"repository": "https://x/a", "commit": "0" * 40}}, "write owner/name"),
+        ({"source": {"repository": "https://x/a", "commit": "0" * 40}}, "use owner/name"),
         ({"source": {"repository": "a/b", "comit": "1"}}, "source.comit: unknown key; did you"),
     ],
 )
@@ -202,7 +207,10 @@ def test_with_ecs_the_traffic_must_move_in_a_way_that_it_knows_and_before_the_de
 
     assert parse_request({}, DEFAULT, check_strategy=parse_strategy, minutes=5) == Request(DEFAULT)
     assert read("canary:10%/4m") == "canary:10%/4m"
-    for config, says in (("canary:10%/5m", "it takes 5 minutes"), ("Ours", "ECS has no such")):
+    for config, says in (
+        ("canary:10%/5m", "the traffic shift takes 5 minutes"),
+        ("Ours", "ECS does not support this"),
+    ):
         with pytest.raises(InvalidRequest, match=f"^deploymentConfig: '{config}' .*; {says}"):
             read(config)
 

@@ -258,7 +258,9 @@ class Check(Properties):
     def last_resort(self, world: World, now: Plan) -> Iterator[World]:
         """After the settle deadline. Without ``rules.last`` only if green voters hold the slots
         that blue needs, which is counted."""
-        no_slot = now.reason.startswith("No path keeps a quorum and every green voter locked")
+        no_slot = now.reason.startswith(
+            "The handover cannot keep both a quorum and every green voter locked"
+        )
         if no_slot and not self.rules.last:
             self.ends[LACKS_A_SLOT] = self.ends.get(LACKS_A_SLOT, 0) + 1
         if no_slot or self.rules.last:
