@@ -53,7 +53,7 @@ def test_the_files_of_init_run_as_they_are_configured(started):
 @pytest.mark.parametrize(
     ("file", "fault", "says"),
     [
-        (None, "slow-green", "--fault slow-green works only with the sample services"),
+        (None, "slow-green", "--fault slow-green works only with a sample service"),
         (ETCD.configuration, None, "the etcd sample, not your own code"),
         (OWN_SUPERVISOR, None, "To run your own program, use --command"),
     ],

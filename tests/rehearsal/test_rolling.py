@@ -143,7 +143,7 @@ def test_aws_stops_all_nodes_at_once_only_without_the_guard(scenario):
             f"{PER_NODE} --fault scale-out",
             "does not apply to a rolling deployment with one service per",
         ),
-        ("--fault twins", "does not apply to a rolling deployment with one service;"),
+        ("--fault twins", "does not apply to a rolling deployment with a single service;"),
         ("--fault late-crash --engine ecs", "requires --engine rolling"),
         ("--fault hang --start schedule", "can't be combined with --start schedule"),
         ("--fault stop@30%", "the timing must be before, during, release-1"),
