@@ -67,7 +67,7 @@ def test_its_metrics_give_it_away_too(tmp_path: Path) -> None:
     """With the check on the page, and what the load balancer measures. The functions ask etcd over
     gRPC here, so that their packages are seen to have all that this needs."""
     described = quick(ETCD, tmp_path, {"[raft]": "[raft]\ngrpc = true"})
-    (block,) = (one for one in blocks() if one.heading == "Green against blue")
+    (block,) = (one for one in blocks() if one.heading == "Compare green with blue")
     described.write_text(described.read_text(encoding="utf-8") + block.text, encoding="utf-8")
     given = ("--config", str(described), "--engine", "ecs", "--strategy", "canary:10%/120m")
     code, result = rehearse("--fault", "slow-green", "--rate", "50", *given)

@@ -111,7 +111,7 @@ class Run(Actor):
         self.deployment.weight = green_percent
         self.world.events.say(
             "traffic",
-            f"blue {100 - green_percent} %, green {green_percent} %",
+            f"blue {100 - green_percent}%, green {green_percent}%",
             deployment=self.deployment.id,
             blue=100 - green_percent,
             green=green_percent,

@@ -149,7 +149,7 @@ class Run(Actor):
         blue = 100 - percent
         self.world.events.say(
             "traffic",
-            f"blue {blue:g} %, green {percent:g} %",
+            f"blue {blue:g}%, green {percent:g}%",
             deployment=self.deployment.arn,
             blue=blue,
             green=percent,
