@@ -16,6 +16,8 @@ _BALANCER = re.compile(r"[\w.-]+\.elb\.[\w.-]*amazonaws\.com(?:\.cn)?")
 _PERSON = re.compile(r"[\w.+-]+@(?!sha256:)[\w.-]+")
 _EXECUTION = re.compile(r"\b(\d{8}T\d{6}Z)-[\w-]+")
 """The name that ``quorumshift deploy`` gives an execution: the time, and who asked."""
+_PREEMPTED_BY = re.compile(r"(?i)(\bthe execution \S+ of ).+(?= deploys .+ instead)")
+"""The initiator of a preempting execution, which ``marks.make_room`` stores only in a sentence."""
 _NO_ACCOUNT = "000000000000"
 _SOMEBODY = "somebody"
 
@@ -43,6 +45,7 @@ def shared(document: dict[str, Any]) -> dict[str, Any]:
             for said in ("initiator", "by"):
                 text = text.replace(f"{said} {who}", f"{said} {_SOMEBODY}")
         for pattern, instead in (
+            (_PREEMPTED_BY, rf"\1{_SOMEBODY}"),
             (_BALANCER, "load-balancer.example"),
             (_EXECUTION, r"\1"),
             (_PERSON, _SOMEBODY),

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.marks import make_room
 from quorumshift.report.web.page import PageModel, as_html, without_advice_to_report
 from quorumshift.report.web.sharing import shared
 from tests.pages.playground import playground
@@ -78,7 +79,7 @@ def report_of_a_crash(folder: Path, options: str = "") -> dict[str, Any]:
 def test_a_report_names_its_guard_and_does_not_advise_itself(tmp_path: Path, options: str) -> None:
     story = report_of_a_crash(tmp_path, options)
     assert (story["name"], story["cluster"]) == ("sample", "main")
-    assert "Next: Read the task's log, fix the image" in story["cause"]
+    assert "Next: Check the task's logs, then fix the image" in story["cause"]
     assert "quorumshift report" not in json.dumps(story)
 
 
@@ -152,10 +153,28 @@ def test_what_is_shared_does_not_say_who_asked_or_approved() -> None:
     ]
     check = {"name": "Approval", "passed": True, "reason": "approved by Ada L."}
     checks = [{**check, "evidence": {"by": "Ada L."}}]
-    told = {**document(), "facts": {"asked by": who}, "news": news, "checks": checks}
+    told = {**document(), "facts": {"started by": who}, "news": news, "checks": checks}
     found = shared(told)
-    assert found["facts"] == {"asked by": "somebody"}
+    assert found["facts"] == {"started by": "somebody"}
     assert found["news"][0]["text"] == "image v1; initiator somebody; whenBusy fail"
     assert "octocat" not in json.dumps(found)
     assert "Ada" not in json.dumps(found)
-    assert told["facts"] == {"asked by": who}
+    assert told["facts"] == {"started by": who}
+
+
+@pytest.mark.parametrize(
+    "who", ["Grace H.", "Grace, https://github.com/o/n/actions/runs/1", "CI deploys for Grace", ""]
+)
+def test_a_shared_report_does_not_name_who_preempted_the_deployment(who: str) -> None:
+    def preempted_by(name: str) -> dict[str, Any]:
+        mark = make_room("hotfix-7", name, "commit 0123abc of owner/name")
+        return {
+            **document(),
+            "cause": f"The deployment was preempted: {mark.reason}.",
+            "checks": [{"name": mark.name, "reason": mark.reason, "evidence": mark.evidence}],
+            "news": [{"at": 1.0, "kind": "hook", "text": f"Continue: fail. {mark.reason}"}],
+        }
+
+    found, expected = shared(preempted_by(who)), preempted_by(who and "somebody")
+    for key in ("cause", "checks", "news"):
+        assert found[key] == expected[key]
