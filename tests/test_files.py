@@ -52,17 +52,17 @@ def test_standard_input_is_read_like_a_file(monkeypatch):
 
 
 REFUSED = [
-    (read_toml, '\na = "é"'.encode("cp1252"), ":2: is not UTF-8"),
-    (read_text, "\né".encode("cp1252"), ":2: is not UTF-8"),
-    (read_toml, b"a = 1\n" + "b = 2".encode("utf-16-le"), ":2: has zero bytes"),
-    (read_toml, "a = 1".encode("utf-16")[:-1], "begins like UTF-16"),
+    (read_toml, '\na = "é"'.encode("cp1252"), ":2: is not valid UTF-8"),
+    (read_text, "\né".encode("cp1252"), ":2: is not valid UTF-8"),
+    (read_toml, b"a = 1\n" + "b = 2".encode("utf-16-le"), ":2: contains NUL bytes"),
+    (read_toml, "a = 1".encode("utf-16")[:-1], "looks like UTF-16"),
     (read_toml, b"{\\rtf1\\ansi", "rich text"),
-    (read_toml, "\na = “b”", ':2: has a typographic “ .* plain "'),
+    (read_toml, "\na = “b”", ':2: contains a typographic “ .* plain "'),
     (read_toml, 'a = "b”\n', "typographic quotation mark"),
     (read_toml, "a = –1", "en dash.* plain -"),
-    (read_toml, "a = True", "small letters"),
-    (read_toml, "a = ecs", 'needs "quotes"'),
-    (read_toml, "a = 1,5", "point before its decimals"),
+    (read_toml, "a = True", "must be lowercase"),
+    (read_toml, "a = ecs", 'need "quotes"'),
+    (read_toml, "a = 1,5", "as the decimal point"),
     (read_toml, 'a = "certs\\ca.pem"', "backslashes"),
     (read_toml, "a: 1", "key = value"),
     (read_toml, "a = 1\na = 2\n", ":2: .* twice"),
@@ -78,9 +78,9 @@ REFUSED = [
     (read_json, "[NaN]", "NaN is not a number"),
     (read_json, "```json\n{}", "Markdown"),
     (read_json, " \n", "is empty"),
-    (read_json, '{\n// why\n"a": 1}', ":2: .* no comments"),
+    (read_json, '{\n// why\n"a": 1}', ":2: .* comments are not allowed"),
     (read_json, '{"a": 1,}', "comma"),
-    (read_json, '{"a": [1', "cut off"),
+    (read_json, '{"a": [1', "truncated"),
 ]
 
 

@@ -83,7 +83,8 @@ class GuardView(View):
     def first_verdict(self, verdict: Document) -> str:
         """No poll has named the nodes yet."""
         leader = str(table(verdict, "evidence").get("leader") or "")
-        return named(super().first_verdict(verdict), {leader: "one leader"})
+        text = super().first_verdict(verdict).replace(f"(leader {leader},", "(one leader,")
+        return named(text, {leader: "one leader"})
 
     def failed_task(self, arn: str) -> dict[str, str]:
         label = table(self._labels, arn)

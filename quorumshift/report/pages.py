@@ -148,7 +148,7 @@ def _deployment(deployment: Mapping[str, Any] | None, *, begun: bool) -> str:
 
 def _traffic(deployment: Mapping[str, Any] | None) -> str:
     traffic = (deployment or {}).get("traffic")
-    return f"blue {traffic['blue']:g} %, green {traffic['green']:g} %" if traffic else ""
+    return f"blue {traffic['blue']:g}%, green {traffic['green']:g}%" if traffic else ""
 
 
 def _execution(execution: Mapping[str, Any] | None) -> str:
@@ -341,11 +341,11 @@ def _traffic_steps(steps: Sequence[TrafficStep]) -> str:
     if len(steps) == 1:
         return "all to green at once"
     if len(steps) == 2:
-        return f"green {first.green} % immediately, {last.green} % after {last.minute} min"
+        return f"green {first.green}% immediately, {last.green}% after {last.minute} min"
     more = steps[1].minute - first.minute
     return (
-        f"green {first.green} % immediately, {first.green} % more every {more} min, {last.green} "
-        f"% after {last.minute} min"
+        f"green {first.green}% immediately, {first.green}% more every {more} min, {last.green}% "
+        f"after {last.minute} min"
     )
 
 

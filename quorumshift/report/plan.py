@@ -44,7 +44,7 @@ def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
     for at in reversed(range(1, len(rows))):
         if rows[at].quorum_without_green != rows[at - 1].quorum_without_green:
             mark = BLUE_AGAIN if rows[at].quorum_without_green else NEEDS_GREEN
-            lines.insert(len(head) + at, f"── {mark} ".ljust(whole, "─"))
+            lines.insert(len(head) + at, f"── {mark} ".ljust(whole, "─").rstrip())
     marks = [f"{mark} {says}" for mark, says in LEGEND.items() if any(mark in t for t in lines)]
     return lines + ["   ".join(marks)] * bool(marks)
 

@@ -69,5 +69,5 @@ def traffic_bar(green: float) -> Text:
     return Text.assemble(
         ("█" * (BAR - filled), "blue"),
         ("▒" * filled, "green"),
-        f"  blue {100 - green:g} %, green {green:g} %",
+        f"  blue {100 - green:g}%, green {green:g}%",
     )

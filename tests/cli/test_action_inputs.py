@@ -38,7 +38,7 @@ def test_the_placeholder_is_replaced_wherever_it_occurs(tmp_path):
     ("images", "image", "problem"),
     [
         ([PLACEHOLDER], "", "no image was given"),
-        ([PLACEHOLDER], "v 2", "a tag only has"),
+        ([PLACEHOLDER], "v 2", "a tag can contain only"),
         ([PLACEHOLDER, "<IMAGE2_NAME>"], URI, "several image placeholders"),
         ([PLACEHOLDER, PLACEHOLDER], "v2", "needs a full image URI"),
     ],

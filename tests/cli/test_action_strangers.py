@@ -102,5 +102,5 @@ def test_where_nothing_else_comes_it_is_not_said_that_nothing_was_started(
         assert action.main() == ExitCode.BROKEN
     summary = (runner / "summary").read_text()
     assert "printed nothing for start-execution" in summary
-    assert "Whether it was started is not known." in summary
+    assert "Could not confirm whether the execution started." in summary
     assert f"quorumshift stop {EXECUTION.rpartition(':')[2]}" in summary

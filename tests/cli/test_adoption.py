@@ -130,5 +130,5 @@ def test_a_healthy_doctor_prints_one_line_for_each_group(tmp_path):
         0,
         [g["name"] for g in groups],
     )
-    assert "the permission" in lines[1]
+    assert "missing IAM permission" in lines[1]
     assert "  OK   controller: CODE_DEPLOY" in run(account, file, "doctor", "--all")[1]

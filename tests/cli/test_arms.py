@@ -34,7 +34,7 @@ def test_both_are_told_and_the_product_s_end_counts(
     told = fitting("rehearse", said.out)
     assert list(told) == ["baseline", "quorumshift"]
     assert told["baseline"]["quorum"]["lostAtEnd"]
-    assert [line[:6] for line in said.err.splitlines()] == ["1 of 2", "2 of 2"]
+    assert [line[:10] for line in said.err.splitlines()] == ["run 1 of 2", "run 2 of 2"]
 
 
 def test_an_arm_without_a_result_ends_it(

@@ -16,7 +16,7 @@ from tests.rehearsal.quick import quick
 from tests.report.test_plan import fleet
 from tests.report.test_preview import PREVIEW
 
-RISK = "for 7 min after its votes have gone"
+RISK = "for 7 min after the handover"
 
 
 def described(folder: Path, more: str = "") -> str:
@@ -37,7 +37,7 @@ def test_plan_says_it_unless_there_is_no_way_back(
 def test_deploy_says_it_and_counts_it_until_blue_ends() -> None:
     baked = replace(PREVIEW, termination_minutes=5, bake_minutes=7)
     assert RISK in preview_page(baked)
-    assert "ends 12 min after" in preview_page(baked)
+    assert "stops 12 min after" in preview_page(baked)
     final = preview_page(replace(baked, irreversible=True))
     assert "bake_minutes" not in final
-    assert "ends 5 min after" in final
+    assert "stops 5 min after" in final

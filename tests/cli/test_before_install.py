@@ -42,8 +42,8 @@ def test_without_a_file_it_names_the_ways_that_it_has(command, tmp_path, monkeyp
     monkeypatch.chdir(tmp_path)
     assert main([*words_of(command), "--region", "eu-west-1"]) == 2
     said = capsys.readouterr().err
-    assert "quorumshift.toml: there is no such file; `quorumshift init` writes one" in said
-    by_name = "run `quorumshift list --region eu-west-1`, and give --guard NAME"
+    assert "quorumshift.toml: no such file. Run `quorumshift init` to create one" in said
+    by_name = "with `quorumshift list --region eu-west-1` and pass --guard NAME"
     assert (by_name in said) is (command != "install")
 
 
@@ -67,8 +67,8 @@ def test_before_install_it_says_that_there_is_no_guard(command, tmp_path):
     account.draft(file)
     code, _, said = run(account, file, *words_of(command))
     assert code == CODES.get(command, 1), said
-    assert said.startswith(f"quorumshift {command}: there is no guard db in {REGION}")
-    assert not re.search("is not deployed|broke", said)
+    assert said.startswith(f"quorumshift {command}: guard db not found in {REGION}")
+    assert not re.search("is not deployed|unexpected error", said)
     advised = shlex.split(re.findall("`(.*?)`", said)[0])
     assert advised == ["quorumshift", "install", "--config", str(file), "--region", REGION]
 
@@ -82,7 +82,7 @@ def test_a_guard_that_may_exist_is_not_called_missing(executions, tmp_path):
     account, file = Unguarded(), tmp_path / "quorumshift.toml"
     account.draft(file)
     account.executions = executions
-    assert "no guard" not in run(account, file, "history")[2]
+    assert "guard db not found" not in run(account, file, "history")[2]
 
 
 def test_init_asks_for_the_tag_of_the_environment(tmp_path):
@@ -107,4 +107,4 @@ def test_a_command_that_may_not_read_the_stack_says_that_it_goes_by_the_file(tmp
             return super()._answers() | {"get_template": refusal("AccessDenied")}
 
     Unguarded().draft(file := tmp_path / "quorumshift.toml")
-    assert "the caller lacks cloudformation:GetTemplate" in run(Denied(), file, "history")[2]
+    assert "without the cloudformation:GetTemplate permission" in run(Denied(), file, "history")[2]

@@ -50,10 +50,10 @@ def test_every_form_reads_as_the_clean_one(tmp_path, text, encoding):
         ("a.json", "\n{{ must_env `NONE` }}", "a.json:2: must_env: the variable NONE is not set"),
         ("a.json", '"{{ tfstate `x` }}"', "ecspresso render taskdef"),
         ("a.jsonnet", "{}", "ecspresso render taskdef"),
-        ("a.yml", "family: app", "only read as JSON"),
-        ("a.json", json.dumps([APP]), "is no task definition"),
-        ("a.json", '{"containerDefinitions": [1]}', "is no task definition"),
-        ("a.json", TEXT[:-1], "cut off"),
+        ("a.yml", "family: app", "must be JSON"),
+        ("a.json", json.dumps([APP]), "is not a task definition"),
+        ("a.json", '{"containerDefinitions": [1]}', "is not a task definition"),
+        ("a.json", TEXT[:-1], "truncated"),
     ],
 )
 def test_what_cannot_be_read_names_its_cause(tmp_path, name, text, says):

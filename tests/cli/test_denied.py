@@ -36,7 +36,7 @@ def test_a_denial_names_the_action(service, operation, given, said, action):
     body = Body(json.dumps({"__type": denial, "message": said}).encode())
     answer = AWSResponse("", 403, {"x-amzn-errortype": denial, "x-amzn-requestid": "1"}, body)
     made.meta.events.register("before-send", lambda **_: answer)
-    wanted = f"your credentials lack {action}; .*docs/reference/permissions.md"
+    wanted = f"your credentials lack the {action} permission.*docs/reference/permissions.md"
     with pytest.raises(ObservationFailed, match=wanted) as raised, readable_errors(Names("sample")):
         getattr(Client(lambda: made), operation)(**given)
     assert action in str(raised.value.__cause__)

@@ -25,13 +25,13 @@ def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        (("deploy",), "no terminal to ask you on; add --yes"),
-        (("rollback", "--to", "app:3"), "no terminal to ask you on; add --yes"),
+        (("deploy",), "without a terminal; add --yes"),
+        (("rollback", "--to", "app:3"), "without a terminal; add --yes"),
         (("deploy", "--yes", "--execution-name", "a b"), "--execution-name 'a b'"),
-        (("deploy", "--yes", "--execution-name=-a"), "do not begin with '-'"),
+        (("deploy", "--yes", "--execution-name=-a"), "do not start with '-'"),
         (("deploy", "--yes", "--source", "x", "--task-definition", "y"), "not allowed with"),
         (("rollback", "--now", "--deployment-config", "x"), "not allowed with"),
-        (("deploy", "--timeout", "soon"), "'soon' is no time"),
+        (("deploy", "--timeout", "soon"), "'soon' is not a valid duration"),
         (("deploy", "--yes", "--config", "/nowhere/q.toml"), "/nowhere/q.toml"),
         (("history", "--limit", "0"), "not a number from 1 to"),
     ],
@@ -47,14 +47,14 @@ def test_bad_usage_gets_one_line_and_exit_code_2(
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        (("--image", "no image"), "image: 'no image' is not usable"),
+        (("--image", "no image"), "image: 'no image' is not valid"),
         (("--source", "owner/name"), "source.repository"),
         (("--source", "owner/name@main"), "source.commit"),
         (("--task-definition", "newest"), "taskDefinition: 'newest'"),
         (("--deployment-config", "a b"), "deploymentConfig"),
-        (("--image", ""), "image: is empty; name what to deploy"),
-        (("--image", "x", "--task-definition", "previous"), "only one of them"),
-        (("--task-definition", "none.json"), "none.json: there is no such file"),
+        (("--image", ""), "image: must not be empty; specify what to deploy"),
+        (("--image", "x", "--task-definition", "previous"), "cannot be used together"),
+        (("--task-definition", "none.json"), "none.json: no such file"),
     ],
 )
 def test_a_bad_request_gets_one_line_and_exit_code_2(

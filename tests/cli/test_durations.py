@@ -45,7 +45,10 @@ def test_a_duration_is_read(text, seconds):
 def test_an_unclear_duration_is_refused(text, capsys):
     with pytest.raises(SystemExit, match="2"):
         read(text)
-    assert f"--for: {text!r} is no time; write 90s" in capsys.readouterr().err
+    assert (
+        f"--for: {text!r} is not a valid duration; use a value such as 90s"
+        in capsys.readouterr().err
+    )
 
 
 def test_patience_is_any_number_from_zero():

@@ -30,7 +30,10 @@ def test_an_error_nobody_thought_of_is_one_line_unless_debugged(
 ) -> None:
     monkeypatch.setattr(module, act, fail)
     assert main([verb]) == 1
-    said = f"quorumshift {verb}: broke: RuntimeError: the roof fell in; run it again with --debug\n"
+    said = (
+        f"quorumshift {verb}: unexpected error: RuntimeError: the roof fell in; "
+        "rerun with --debug for a traceback\n"
+    )
     assert capsys.readouterr().err == said
     with pytest.raises(RuntimeError):
         main([verb, "--debug"])

@@ -62,20 +62,27 @@ def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        ("", "name a command, as in `quorumshift doctor`. `quorumshift --help` lists all commands"),
-        ("statsu", "there is no command 'statsu'. Did you mean status? `quorumshift --help`"),
-        ("xyz", "there is no command 'xyz'. `quorumshift --help` lists all commands"),
-        ("promote", "there is no command 'promote'. Did you mean approve?"),
-        ("undo", "there is no command 'undo'. Did you mean rollback?"),
-        ("--region eu", "name a command before --region, as in `quorumshift status --region`."),
-        ("deploy --imgae v2", "there is no option --imgae. Did you mean --image? `quorumshift dep"),
-        ("stop --yes", "there is no option --yes. `quorumshift stop --help` lists all options"),
-        ("watch --otput=json", "there is no option --otput. Did you mean --output?"),
-        ("rehearse --falt stop", "there is no option --falt. Did you mean --fault?"),
-        ("deploy --auto-approve", "there is no option --auto-approve. `quorumshift deploy --help`"),
-        ("rollback --alarms", "there is no option --alarms. `quorumshift rollback --help`"),
-        ("rollback --snapshot", "there is no option --snapshot. `quorumshift rollback --help`"),
-        ("history 5", "'5' is one word too many. `quorumshift history --help` lists all options"),
+        (
+            "",
+            "a command is required, such as `quorumshift doctor`. "
+            "Run `quorumshift --help` to list all commands",
+        ),
+        ("statsu", "unknown command 'statsu'. Did you mean status? Run `quorumshift --help`"),
+        ("xyz", "unknown command 'xyz'. Run `quorumshift --help` to list all commands"),
+        ("promote", "unknown command 'promote'. Did you mean approve?"),
+        ("undo", "unknown command 'undo'. Did you mean rollback?"),
+        ("--region eu", "put the command before --region, as in `quorumshift status --region`."),
+        ("deploy --imgae v2", "unknown option --imgae. Did you mean --image? Run `quorumshift dep"),
+        ("stop --yes", "unknown option --yes. Run `quorumshift stop --help` to list all options"),
+        ("watch --otput=json", "unknown option --otput. Did you mean --output?"),
+        ("rehearse --falt stop", "unknown option --falt. Did you mean --fault?"),
+        ("deploy --auto-approve", "unknown option --auto-approve. Run `quorumshift deploy --help`"),
+        ("rollback --alarms", "unknown option --alarms. Run `quorumshift rollback --help`"),
+        ("rollback --snapshot", "unknown option --snapshot. Run `quorumshift rollback --help`"),
+        (
+            "history 5",
+            "unexpected argument '5'. Run `quorumshift history --help` to list all options",
+        ),
     ],
 )
 def test_a_mistyped_word_is_answered_with_the_nearest_one(

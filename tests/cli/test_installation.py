@@ -25,7 +25,7 @@ def test_a_wheel_of_another_release_is_named_and_not_run(install, name, capsys):
     install(name, "0.1.0")
     assert main(["rehearse", "--nodes", "2"]) == 2
     said = " ".join(capsys.readouterr().err.split())
-    assert f"{name} 0.1.0 of another release" in said
+    assert f"from another release ({name} 0.1.0)" in said
     assert "pip uninstall quorumshift-rehearsal awsstage" in said
 
 

@@ -42,5 +42,5 @@ def test_an_interrupt_during_an_import(
     code = _STRUCK.format(module=module, number=number, arguments=arguments)
     run = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert run.returncode == 130, run.stderr
-    assert run.stderr == "quorumshift: interrupted before anything had started\n"
+    assert run.stderr == "quorumshift: interrupted before the command started\n"
     assert run.stdout == ""

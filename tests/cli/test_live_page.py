@@ -28,7 +28,7 @@ def act(action: str) -> str:
 @pytest.fixture
 def live() -> Iterator[LivePage]:
     with contextlib.closing(LivePage(act)) as page:
-        page.tell({"title": "Under way", "news": [{"text": "one"}]})
+        page.tell({"title": "In progress", "news": [{"text": "one"}]})
         yield page
 
 
@@ -45,14 +45,14 @@ def ask(
 def test_the_page_has_what_was_told(live: LivePage) -> None:
     status, page, headers = ask(live)
     assert (status, headers["Cache-Control"]) == (200, "no-store")
-    assert '"title": "Under way"' in page
+    assert '"title": "In progress"' in page
     assert f'"live": "{live.path}"' in page
     assert live.url == f"http://{live.hosts[0]}{live.path}"
 
 
 def test_only_who_knows_the_address_gets_anything(live: LivePage) -> None:
     status, said, _ = ask(live, "x")
-    assert (status, json.loads(said)) == (404, {"said": "there is nothing here"})
+    assert (status, json.loads(said)) == (404, {"said": "not found"})
     assert ask(live, Host="evil.example")[0] == 403
 
 
@@ -76,8 +76,8 @@ def test_a_page_hears_everything_after_what_it_has(live: LivePage) -> None:
 
 def test_what_has_not_changed_is_not_told_again(live: LivePage) -> None:
     """A deployment that waits for a person is looked at every two seconds, for days."""
-    live.tell({"title": "Under way", "note": "", "news": []})
-    live.tell({"title": "Under way", "note": "", "news": []})
+    live.tell({"title": "In progress", "note": "", "news": []})
+    live.tell({"title": "In progress", "note": "", "news": []})
     live.tell({"title": "Deployed", "note": "", "news": []})
     told: list[str] = []
     live.close()

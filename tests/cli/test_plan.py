@@ -82,7 +82,9 @@ def test_nobody_deploys(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
     seen.write_text(json.dumps(to_json(fleet(3, 0))))
     code, page, _ = run(capsys, "--observation", str(seen))
     assert code == 0
-    assert page.startswith("No deployment is under way, so this plan assumes 3 new tasks.\nNext: ")
+    assert page.startswith(
+        "No deployment is in progress, so this plan assumes 3 new tasks.\nNext: "
+    )
     code, page, _ = run(capsys, "--observation", str(seen), "--goal", "blue")
     assert code == 0
     assert "assumes" not in page
@@ -123,7 +125,7 @@ def test_a_look_for_no_deployment_while_one_runs_is_told(
     _, page, _ = run(capsys, "--observation", "-")
     head = " ".join(page.split("\n\n")[0].split("\n"))
     assert head.startswith(
-        "Deployment d-1 is under way and this plan is not for it (plan for it with "
+        "Deployment d-1 is in progress, but is not included here (to include it, pass "
         f"--deployment=d-1){says}"
     )
 
@@ -134,7 +136,7 @@ def test_the_hint_works_for_an_id_that_begins_with_a_hyphen(
     seen = ClusterState(fleet(3, 0), stopped=False, busy="-x_Y")
     monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(to_json(seen))))
     page = " ".join(run(capsys, "--observation", "-")[1].split())
-    words = page.partition("plan for it with ")[2].partition(")")[0].split()
+    words = page.partition("to include it, pass ")[2].partition(")")[0].split()
     assert parser("plan").parse_args(["plan", *words]).deployment == "-x_Y"
 
 
@@ -152,7 +154,7 @@ def spoilt(**changes: Any) -> str:
         ('{"cluster": 1, "stopped": false}', "ClusterState.cluster: expected an object"),
         (spoilt(desired="three"), "desired: expected int"),
         (spoilt(desired=10**9), "at most"),
-        (spoilt(nodes=to_json(fleet(3, 3).nodes * 2)), "two nodes have the address"),
+        (spoilt(nodes=to_json(fleet(3, 3).nodes * 2)), "two nodes have the same address"),
         ("[" * 100_000, "nested too deeply"),
     ],
 )
@@ -264,7 +266,7 @@ def refused(spoken: tuple[int, str, str], *says: str) -> None:
 
 
 def test_no_region_no_credentials_no_profile(capsys: pytest.CaptureFixture[str]) -> None:
-    refused(run(capsys), "no AWS region is set; give --region")
+    refused(run(capsys), "no AWS region is set; pass --region")
     refused(run(capsys, "--region", "eu-west-1"), "no AWS credentials were found")
     refused(run(capsys, "--profile", "nobody"), "nobody")
     refused(run(capsys, "--region", "not a region"), "not a region")
@@ -289,9 +291,9 @@ def test_nobody_listens(
 @pytest.mark.parametrize(
     ("status", "kind", "says"),
     [
-        (400, "AccessDeniedException", "AWS refused Invoke: AccessDeniedException: no, no"),
+        (400, "AccessDeniedException", "AWS rejected Invoke: AccessDeniedException: no, no"),
         (429, "TooManyRequestsException", "try again"),
-        (404, "ResourceNotFoundException", "is not deployed here"),
+        (404, "ResourceNotFoundException", "is not deployed in this account and region"),
         (500, "ServiceException", "try again"),
     ],
 )
@@ -313,7 +315,9 @@ def test_a_function_of_another_version(
     with aws(200, {"cluster": {}, "stopped": False}) as endpoint:
         credentials(monkeypatch, endpoint)
         spoken = run(capsys, "--region", "eu-west-1", "--deployment", "d-1")
-    refused(spoken, "has another version", "missing at", "deploy the stack again")
+    refused(
+        spoken, "are from different quorumshift versions", "missing at", "deploy the stack again"
+    )
 
 
 def test_while_a_deployment_is_rolled_back_that_one_is_asked_about(
@@ -338,5 +342,5 @@ def test_while_a_deployment_is_rolled_back_that_one_is_asked_about(
         code, page, _ = run(capsys, "--region", "eu-west-1")
     assert code == 0
     assert asked == [{"deploymentId": "d-FORTH"}]
-    assert page.startswith("The deployment does not run any more: the votes go back to blue.")
+    assert page.startswith("The deployment has stopped, so the votes move back to blue.")
     assert "deployment d-FORTH" in page

@@ -82,7 +82,7 @@ def test_a_cluster_that_can_be_handed_over(
 ) -> None:
     code, found = checked(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, {state for state, _ in found.values()}) == (0, {"ok"}), found
-    assert "possible in 15 steps, tolerance never below 1" in found["handover"][1]
+    assert "possible in 15 steps, with a minimum failure tolerance of 1" in found["handover"][1]
     assert set(found) >= {"status", "leadership", "admission", "promotion", "removal"}
     members = {one.address for one in cluster.control.observe(cluster.voters).members}
     assert members == set(cluster.voters), "everything is as it was"
@@ -105,9 +105,9 @@ def test_nodes_on_one_machine_are_told_apart_by_their_ports(cluster, capsys, lis
     urls = [f"localhost:{cluster._servers[one].server_port}" for one in cluster.voters]
     code = main(["raft", "check", *urls, "--change", "--spare", f"{cluster.spare(0)}:{PORT}"])
     page = capsys.readouterr().out
-    assert (code, " 0 SKIP" in page, "moved to 127.0.0.1:" in page) == (0, True, True), page
+    assert (code, " 0 SKIP" in page, "transferred to 127.0.0.1:" in page) == (0, True, True), page
     assert main(["raft", "check", urls[0], "--change"]) == 4
-    assert "several members are at 127.0.0.1" in capsys.readouterr().out
+    assert "several members share the address 127.0.0.1" in capsys.readouterr().out
 
 
 def test_an_api_that_names_members_by_address_cannot_change_nodes_on_one_machine(tmp_path, capsys):
@@ -117,7 +117,7 @@ def test_an_api_that_names_members_by_address_cannot_change_nodes_on_one_machine
     file.write_text(f'[raft]\ndialect = "http"\n[raft.http]\n{keys}')
     urls = ["localhost:1", "localhost:2"]
     assert main(["raft", "check", *urls, "--api", str(file), "--change"]) == 2
-    assert "names members by {address}" in capsys.readouterr().err
+    assert "identifies members by {address}" in capsys.readouterr().err
 
 
 def test_a_read_replica_is_not_asked_for_a_change(
@@ -140,7 +140,7 @@ def test_nothing_changes_unless_it_is_asked_for(
     assert (code, "leadership" in found) == (0, False)
     assert len(cluster._memory.cluster.log) == before
     assert main(["raft", "check", "http://10.0.0.1", "--spare", "10.0.0.2"]) == 2
-    assert "--spare needs --change" in capsys.readouterr().err
+    assert "--spare requires --change" in capsys.readouterr().err
 
 
 def answering(cluster: HttpBench, change: Any) -> None:
@@ -161,11 +161,19 @@ def answering(cluster: HttpBench, change: Any) -> None:
 @pytest.mark.parametrize(
     ("spoilt", "name", "said"),
     [
-        ({"term": "7"}, "status", "`term` is not a whole number"),
-        ({"members": None}, "status", "has no list `members`"),
+        ({"term": "7"}, "status", "`term` must be a non-negative integer"),
+        ({"members": None}, "status", "has no `members` list"),
         ({"members": [{"id": "1", "address": "10.0.0.1:7", "role": "voter"}]}, "status", ":7'"),
-        ({"membersCommitted": False}, "member list", "says that its list is not committed"),
-        ({"confirmed": False}, "member list", "says that no quorum has confirmed it"),
+        (
+            {"membersCommitted": False},
+            "member list",
+            "reports that its member list is not committed",
+        ),
+        (
+            {"confirmed": False},
+            "member list",
+            "reports that a quorum has not confirmed its leadership",
+        ),
     ],
 )
 def test_what_a_status_lacks_is_named(
@@ -193,10 +201,10 @@ def test_a_change_that_is_not_made_is_found(
     code, found = checked(capsys, cluster, *BRIEFLY, "--spare", cluster.spare(0))
     assert code == 4
     assert found["members that do not exist"][1].startswith(
-        "a promotion must be refused (409), and"
+        "promoting an unknown member must be rejected (409), but"
     )
     for name in ("leadership", "admission"):
-        assert "answered as done, and the leader's member list does not show it" in found[name][1]
+        assert "succeeded, but the leader's member list does not show the change" in found[name][1]
     assert found["promotion"] == ("skip", "because admission failed")
 
 
@@ -205,7 +213,7 @@ def test_a_node_that_was_not_named_is(cluster: Ticking, capsys: pytest.CaptureFi
     cluster.voters = cluster.voters[:-1]
     code, found = checked(capsys, cluster)
     assert (code, found["members"][0]) == (4, "ng")
-    assert found["members"][1] == f"not named, but members: {last}"
+    assert found["members"][1] == f"the cluster has members that you didn't pass: {last}"
 
 
 def test_the_spare_is_removed_after_an_interrupt(
@@ -255,15 +263,15 @@ def test_a_node_that_never_starts_is_taken_out_again(
 @pytest.mark.parametrize(
     ("nodes", "said"),
     [
-        (["http://10.0.0.1:x"], "is no URL like"),
-        (["ftp://10.0.0.1"], "is no URL like"),
-        (["http://10.0.0.1:8081/raft"], "is no URL like"),
-        (["http://node-1:8081"], "nodes are named by IP address"),
-        (["http://127.0.0.1:1", "https://127.0.0.2:1"], "must have the same scheme"),
-        (["localhost:1", "--change", "--spare", "127.0.0.1:2"], "an address of its own"),
+        (["http://10.0.0.1:x"], "is not a valid node URL"),
+        (["ftp://10.0.0.1"], "is not a valid node URL"),
+        (["http://10.0.0.1:8081/raft"], "is not a valid node URL"),
+        (["http://node-1:8081"], "must be localhost or an IP address"),
+        (["http://127.0.0.1:1", "https://127.0.0.2:1"], "must use the same scheme"),
+        (["localhost:1", "--change", "--spare", "127.0.0.1:2"], "its own IP address"),
         (["localhost:1", "--change", "--spare", "https://127.0.0.2"], "the same scheme"),
-        (["http://10.0.0.1", "--grpc"], "--grpc needs --dialect etcd"),
-        (["http://10.0.0.1", "--tls-name", "etcd"], "need https://"),
+        (["http://10.0.0.1", "--grpc"], "--grpc requires --dialect etcd"),
+        (["http://10.0.0.1", "--tls-name", "etcd"], "require https://"),
     ],
 )
 def test_urls_that_cannot_be_used(
@@ -278,20 +286,20 @@ def test_three_voters_are_too_few_without_learners(
 ) -> None:
     code, found = checked(capsys, cluster, "--without", "learners")
     assert code == 4
-    assert "Run at least 4 tasks" in found["handover"][1]
+    assert "Run at least 4 healthy voters" in found["handover"][1]
 
 
 @pytest.mark.parametrize(
     ("url", "written", "said"),
     [
-        ("https://127.0.0.1", None, "cannot be read (there is no such file"),
-        ("https://127.0.0.1", '"hunter2"', "holds no JSON object"),
+        ("https://127.0.0.1", None, "cannot be read (no such file"),
+        ("https://127.0.0.1", '"hunter2"', "must contain a JSON object"),
         ("https://127.0.0.1", "hunter2", "line 1: not valid JSON"),
-        ("https://127.0.0.1", '{"password": "hunter2"}', "has password without username"),
-        ("https://127.0.0.1", '{"ca": "hunter2"}', "are texts in PEM"),
-        ("http://127.0.0.1", '{"ca": "hunter2"}', "need https://"),
-        ("https://127.0.0.1", '{"certificate": "x", "key": "hunter2"}', "only Linux"),
-        ("https://root:hunter2@node", None, "a URL holds a user"),
+        ("https://127.0.0.1", '{"password": "hunter2"}', "has password but no username"),
+        ("https://127.0.0.1", '{"ca": "hunter2"}', "must be PEM text"),
+        ("http://127.0.0.1", '{"ca": "hunter2"}', "require https://"),
+        ("https://127.0.0.1", '{"certificate": "x", "key": "hunter2"}', "only on Linux"),
+        ("https://root:hunter2@node", None, "node URLs can't contain credentials"),
     ],
 )
 def test_a_secret_that_cannot_be_used_is_not_quoted(

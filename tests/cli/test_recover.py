@@ -77,19 +77,19 @@ def test_it_shows_what_may_be_lost_asks_twice_and_does_it(
     assert main(["recover"]) == 0
     said = capsys.readouterr()
     for text in (
-        "The quorum is lost: 1 of 3 voters answer",
+        "The quorum is lost: 1 of 3 voters responded",
         f"{B2} is gone",
         "What may be lost:",
-        f"Writes that only {B2} and {B3} had are lost for good.",
-        f"start {B1} again as a cluster of its own? [y/N]",
-        "type the name of the service",
+        f"Writes that reached only {B2} and {B3} will be permanently lost.",
+        f"Start {B1} as a single-node cluster? [y/N]",
+        "Type the service name",
     ):
         assert text in said.err
-    assert f"{B1} leads a cluster of its own" in said.out
+    assert f"{B1} is now the leader of a single-node cluster" in said.out
     assert restart.asked == [B1]
     assert len(world.handovers) == 1, "the others join"
     assert main(["recover"]) == 0
-    assert "they are a quorum" in capsys.readouterr().out
+    assert "The cluster has a quorum" in capsys.readouterr().out
 
 
 def test_if_all_is_lost_it_goes_back_to_the_last_snapshot(
@@ -101,7 +101,7 @@ def test_if_all_is_lost_it_goes_back_to_the_last_snapshot(
     world.lose(B1)
     world.sleep(20)
     assert main(["recover"]) == 4
-    assert "only a snapshot can bring" in capsys.readouterr().out
+    assert "restore from a snapshot" in capsys.readouterr().out
     snapshots = MemorySnapshots({"s3://kept/one.db": b"data"})
     bucket = "quorumshift.adapters.aws.snapshot_bucket.SnapshotBucket"
     monkeypatch.setattr(bucket, lambda _client, name: {"kept": snapshots}[name])
@@ -110,10 +110,10 @@ def test_if_all_is_lost_it_goes_back_to_the_last_snapshot(
     on_a_terminal(monkeypatch, "y\nsample\n")
     assert main(["recover"]) == 0
     said = capsys.readouterr()
-    assert "Everything that was written after 2026-12-21 04:00 UTC is lost for good." in said.err
+    assert "All writes after 2026-12-21 04:00 UTC will be permanently lost." in said.err
     (chosen,) = restart.asked
-    assert f"start {chosen} from the snapshot? [y/N]" in said.err
-    assert f"{chosen} leads a cluster of its own" in said.out
+    assert f"Start {chosen} from the snapshot? [y/N]" in said.err
+    assert f"{chosen} is now the leader of a single-node cluster" in said.out
 
 
 @pytest.fixture
@@ -155,7 +155,7 @@ def test_a_snapshot_after_a_loss_is_restored_only_with_a_warning_and_another_can
     world.sleep(20)
     assert main(["recover"]) == 4
     said = capsys.readouterr().err
-    assert "It may be of an emptied cluster" in said
+    assert "This snapshot may have been taken after data was lost" in said
     assert f"--snapshot {good}" in said
     assert main(chosen) == 0
     recovered = fitting("recover", capsys.readouterr().out)
@@ -174,7 +174,7 @@ def test_if_they_cannot_be_saved_nothing_changes(
     monkeypatch.setattr(kept, "save", full)
     assert main(["recover", "--confirm", "sample"]) == 1
     said = capsys.readouterr().err
-    assert f"nothing was changed, because the data of {B1} could not be saved" in said
+    assert f"Could not save a snapshot from {B1}, so nothing was changed" in said
     assert "S3 refused it" in said
     assert restart.asked == []
     assert main(["recover", "--confirm", "sample", "--no-snapshot"]) == 0
@@ -182,7 +182,11 @@ def test_if_they_cannot_be_saved_nothing_changes(
 
 
 @pytest.mark.parametrize(
-    ("said", "why"), [("n\n", "you said no"), ("y\nsampel\n", "you did not type sample")]
+    ("said", "why"),
+    [
+        ("n\n", "cancelled at the prompt"),
+        ("y\nsampel\n", "the name you typed does not match sample"),
+    ],
 )
 def test_nothing_is_done_without_both_answers(
     restart: MemoryRestart,
@@ -193,7 +197,7 @@ def test_nothing_is_done_without_both_answers(
 ) -> None:
     on_a_terminal(monkeypatch, said)
     assert main(["recover"]) == 4
-    assert f"nothing was done: {why}" in capsys.readouterr().err
+    assert f"nothing was changed: {why}" in capsys.readouterr().err
     assert restart.asked == []
 
 
@@ -221,7 +225,7 @@ def test_while_a_quorum_may_come_back_nobody_is_asked(
 ) -> None:
     world.task(G1).address = B3  # ECS had not listed it for a moment
     assert main(["recover", "--confirm", "sample"]) == 4
-    assert "A quorum may still be there" in capsys.readouterr().out
+    assert "The quorum may be intact" in capsys.readouterr().out
     assert restart.asked == []
 
 
@@ -230,7 +234,7 @@ def test_a_voter_that_does_not_start_is_an_error(
 ) -> None:
     restart.deaf = True
     assert main(["recover", "--confirm", "sample"]) == 1
-    assert "does not lead one yet" in capsys.readouterr().err
+    assert "has not become the leader yet" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(("error", "code"), [(KeyboardInterrupt(), 130), (Transient("lost"), 1)])
@@ -252,7 +256,7 @@ def test_whoever_does_not_hear_the_end_is_told_that_it_may_have_been_done(
     monkeypatch.setattr(Lambda, "invoke", unheard)
     assert main(["recover", "--confirm", "sample"]) == code
     said = capsys.readouterr().err
-    assert f"{B1} may have started a cluster of its own, or may still do so" in said
+    assert f"{B1} may have started a new cluster or may still do so" in said
     assert "Do not stop that task" in said
 
 
@@ -287,7 +291,7 @@ def test_functions_that_lambda_has_made_inactive_are_waited_for(
     refusing(monkeypatch, refusal(code, "Invoke", status), 3)
     assert main(["recover", "--confirm", "sample"]) == 0
     assert (len(kept.saved), restart.asked) == (1, [B1])
-    assert capsys.readouterr().err.count("Lambda is waking the function") == 2
+    assert capsys.readouterr().err.count("waiting for Lambda to reactivate the idle function") == 2
 
 
 @pytest.mark.parametrize(
@@ -313,7 +317,7 @@ def test_a_long_cause_does_not_cut_off_the_way_on(
 
     monkeypatch.setattr(kept, "save", denied)
     assert main(["recover", "--confirm", "sample"]) == 1
-    assert "With --no-snapshot it starts again" in capsys.readouterr().err
+    assert "To recover without one, add --no-snapshot" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(("typed", "code"), [("y\nsample\n", 0), ("y\nother\n", 4)])
@@ -333,7 +337,11 @@ def test_an_empty_cluster_is_confirmed_like_any_other_recovery(
     world.hub.after(200, lambda: world.hub.spawn(operator))
     assert world.run() == ()
     asked = capsys.readouterr().err
-    assert "All data are lost." in asked
-    assert "start a new cluster without any data? [y/N]" in asked
+    assert "All data is lost." in asked
+    assert "Start a new, empty cluster? [y/N]" in asked
     assert codes == [code]
-    assert world.cluster.leads() == ("A new, empty cluster runs" in page.getvalue()) == (code == 0)
+    assert (
+        world.cluster.leads()
+        == ("A new, empty cluster is running" in page.getvalue())
+        == (code == 0)
+    )

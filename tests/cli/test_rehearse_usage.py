@@ -15,37 +15,52 @@ pytestmark = pytest.mark.extended
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        (["--nodes", "2"], "fewer than 3 tolerate no failure; use 3, 5, 7 or 9"),
-        (["--nodes", "4"], "an even number tolerates no more failures than one fewer"),
-        (["--nodes", "11"], "more than 9 slow every write down"),
+        (["--nodes", "2"], "fewer than 3 nodes can't tolerate a failure; use 3, 5, 7 or 9"),
+        (["--nodes", "4"], "an even number of nodes adds no fault tolerance"),
+        (["--nodes", "11"], "more than 9 nodes has slow writes"),
         (["--nodes", "three"], "'three' is not a whole number"),
         (["--rate", "0"], "out of range; use 1 to 500"),
-        (["--writes", "0"], "0 % of the requests is out of range; use 1 to 100"),
+        (["--writes", "0"], "0 percent is out of range; use 1 to 100"),
         (["--speed", "0"], "out of range; use 1 to 120"),
         (["--speed", "nan"], "out of range"),
         (["--fault", "earthquake"], "bad-image"),
-        (["--baseline", "--fault", "bad-image"], "leave --fault, --start, --keep and --web out"),
-        (["--baseline", "--web"], "leave --fault, --start, --keep and --web out"),
-        (["--baseline", "--keep"], "leave --fault, --start, --keep and --web out"),
-        (["--baseline", "--start", "schedule"], "leave --fault, --start, --keep and --web out"),
-        (["--baseline", "--build"], "leave --build out"),
+        (
+            ["--baseline", "--fault", "bad-image"],
+            "can't be combined with --fault, --start, --keep or --web",
+        ),
+        (["--baseline", "--web"], "can't be combined with --fault, --start, --keep or --web"),
+        (["--baseline", "--keep"], "can't be combined with --fault, --start, --keep or --web"),
+        (
+            ["--baseline", "--start", "schedule"],
+            "can't be combined with --fault, --start, --keep or --web",
+        ),
+        (["--baseline", "--build"], "can't be combined with --build"),
         (["--between", "scaleout"], "did you mean scale-out?"),
-        (["--between", "scale-in", "--nodes", "5"], "leave --nodes out"),
-        (["--between", "scale-in", "--fault", "stop"], "leave --fault out"),
-        (["--between", "all-lost-restore"], "--between all-lost-restore: use --service etcd"),
-        (["--between", "scale-in", "--baseline"], "leave --baseline out"),
-        (["--engine", "codedeploy-to-ecs", "--baseline"], "deploys twice; leave --between"),
+        (["--between", "scale-in", "--nodes", "5"], "can't be combined with --nodes"),
+        (["--between", "scale-in", "--fault", "stop"], "can't be combined with --fault"),
+        (["--between", "all-lost-restore"], "--between all-lost-restore requires --service etcd"),
+        (["--between", "scale-in", "--baseline"], "can't be combined with --baseline"),
+        (
+            ["--engine", "codedeploy-to-ecs", "--baseline"],
+            "deploys twice, so it can't be combined with --between",
+        ),
         (["--start", "cron"], "'schedule'"),
-        (["--start", "schedule", "--fault", "slow-green"], "slow-green needs a version 2"),
-        (["--start", "schedule", "--contract", "migration"], "migration needs a version 2"),
-        (["--start", "schedule", "--build"], "build needs a version 2"),
+        (
+            ["--start", "schedule", "--fault", "slow-green"],
+            "slow-green can't be combined with --start schedule",
+        ),
+        (
+            ["--start", "schedule", "--contract", "migration"],
+            "migration can't be combined with --start schedule",
+        ),
+        (["--start", "schedule", "--build"], "build can't be combined with --start schedule"),
         (["--outputt", "json"], "--outputt"),
         (["--config", "/nowhere/quorumshift.toml"], "/nowhere/quorumshift.toml"),
         (["--service", "zab"], "snaketron"),
         (["--service", "etcd", "--config", "x.toml"], "not allowed with argument --service"),
-        (["--service", "etcd", "--contract", "legacy"], "has one only"),
-        (["--service", "etcd", "--players", "10"], "the sample etcd has none"),
-        (["--contract", "modern"], "there is extended, legacy, migration"),
+        (["--service", "etcd", "--contract", "legacy"], "doesn't support --contract"),
+        (["--service", "etcd", "--players", "10"], "the etcd sample doesn't support --players"),
+        (["--contract", "modern"], "choose one of extended, legacy, migration"),
         (["--players", "1001"], "out of range; use 0 to 1000"),
     ],
 )
@@ -69,10 +84,10 @@ def test_the_description_in_the_folder_is_rehearsed_unless_told_otherwise(
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("QUORUMSHIFT_CONFIG", raising=False)
     assert main(["rehearse", "--players", "10", "--start", "schedule", "--build"]) == 2
-    assert "--build needs a version 2" in capsys.readouterr().err
+    assert "--build can't be combined with --start schedule" in capsys.readouterr().err
     (tmp_path / "quorumshift.toml").write_text(ETCD.configuration.read_text())
     assert main(["rehearse", "--players", "10"]) == 2
-    assert "the sample etcd has none" in capsys.readouterr().err
+    assert "the etcd sample doesn't support --players" in capsys.readouterr().err
 
 
 def test_a_broken_configuration_names_file_line_key_and_what_is_allowed(

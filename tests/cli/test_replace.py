@@ -73,7 +73,7 @@ def test_a_tag_that_ecs_does_not_show_yet_is_not_the_end(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize(
-    ("starts", "code", "text"), [(True, 0, "Replaced."), (False, 1, "could not leave in time")]
+    ("starts", "code", "text"), [(True, 0, "Replaced."), (False, 1, "timed out removing the node")]
 )
 def test_it_tells_how_the_keeper_has_ended_it(
     scene: Scene, capsys: pytest.CaptureFixture[str], starts: bool, code: int, text: str
@@ -95,7 +95,7 @@ def test_stacks_that_would_never_finish_it_are_not_touched(
     look = replace(scene.look(None), release=unnumbered({"stopped": False}))
     monkeypatch.setattr(scene, "look", lambda _: look)
     assert main(["replace", "b2", "--yes", "--no-wait"]) == 4
-    assert "0.1.0 (format 1), which does not know replace" in capsys.readouterr().err
+    assert "0.1.0 (format 1), which does not support replace" in capsys.readouterr().err
     assert (scene.service.size, scene.service.deeds, scene.service.replacement) == (3, [], None)
 
 
@@ -106,7 +106,9 @@ def test_the_start_of_a_task_id_names_a_node_only_if_no_other_begins_so(scene: S
     seen = replace(seen, nodes=tuple(nodes))
     assert verb._find(seen, SimpleNamespace(node="77b0e1", yes=True)) is nodes[2]
     for text in ("3f9a2c", "77b0e"):
-        with pytest.raises(InvalidRequest, match="there is no node"):
+        with pytest.raises(
+            InvalidRequest, match="not found; run `quorumshift status` to list the nodes"
+        ):
             verb._find(seen, SimpleNamespace(node=text, yes=True))
 
 
@@ -130,7 +132,7 @@ def test_what_has_begun_in_part_is_completed_by_the_same_command(
     said = capsys.readouterr().err
     assert main(["replace", node, "--yes", "--no-wait"]) == 0
     assert scene.service.size == 4
-    assert "may have begun only in part; to complete it: quorumshift replace arn:b2" in said
+    assert "may have only partly started. To complete it, run: quorumshift replace arn:b2" in said
 
 
 @pytest.mark.parametrize("asked", [["b2"], ["arn:b2"], ["b2", "--no-wait"]])
@@ -143,7 +145,10 @@ def test_it_is_not_completed_during_a_deployment(
     half_begun(scene, monkeypatch)
     scene.busy = "d-1"
     assert main(["replace", *asked, "--yes"]) == 4
-    assert "no task was added, because deployment d-1 is under way" in capsys.readouterr().err
+    assert (
+        "cannot add a replacement task while deployment d-1 is in progress"
+        in capsys.readouterr().err
+    )
     assert (scene.service.size, scene.service.deeds) == (3, [])
 
 

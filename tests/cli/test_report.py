@@ -23,4 +23,4 @@ def test_what_cannot_be_read_of_the_logs_is_said_in_the_report(error: Exception)
         service, [{"task": "t1", "revision": "app:2", "reason": "exit code 1"}]
     )
     assert task["reason"] == "exit code 1"
-    assert task["log"].startswith("(its log could not be read: ")
+    assert task["log"].startswith("(could not read the task's log: ")

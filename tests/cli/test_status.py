@@ -33,8 +33,11 @@ def users(world, *pairs: dict[str, Any]) -> str:
 @pytest.mark.parametrize(
     ("leads", "says"),
     [
-        ("blue", "sample:11 serves all traffic: 3 healthy targets"),
-        ("green", "Nobody serves: the production listener forwards to green, which has no"),
+        ("blue", "sample:11 is serving all traffic (3 healthy targets)"),
+        (
+            "green",
+            "No traffic is being served: the production listener forwards to green, which has no",
+        ),
     ],
 )
 def test_a_revision_serves_only_if_users_reach_it(world, leads: str, says: str) -> None:
@@ -53,7 +56,7 @@ def test_the_tags_show_beside_a_digest_and_the_rest_also_without_them(tmp_path):
         assert f"tag latest, tag v2, {REPOSITORY}@sha256:" in at.run(0, "status")
         assert at.json(0, "status")["serving"]["imageTags"] == ["latest", "v2"]
         ecr["describe_images"] = denied
-        assert "the image's tags are not known: your credentials lack" in at.run(0, "status")
+        assert "Could not look up the image tags: your credentials lack" in at.run(0, "status")
 
 
 @pytest.mark.parametrize(
@@ -73,4 +76,6 @@ def test_ecr_is_asked_only_for_a_bare_digest_of_its_own(image):
 
 def test_without_a_listener_nothing_is_claimed(world) -> None:
     said = users(world)
-    assert said.startswith("Which revision serves could not be measured: MissingResource: the dep")
+    assert said.startswith(
+        "Could not determine which revision is serving traffic (MissingResource: deployment group"
+    )

@@ -50,7 +50,7 @@ def test_it_names_a_deployment_that_goes_on(
     storage = SimpleNamespace(evidence=SimpleNamespace(write=lambda *_: None))
     monkeypatch.setattr("quorumshift.engines.base.Engine.storage", lambda *_: storage)
     assert main(["stop", "--config", str(ETCD.configuration)]) == 0
-    assert ("is under way, and was not stopped" in capsys.readouterr().out) is warns
+    assert ("is still in progress" in capsys.readouterr().out) is warns
 
 
 def stopped(monkeypatch: pytest.MonkeyPatch, account: Account, **deployments: Any) -> int:
@@ -71,8 +71,8 @@ def test_a_stop_that_was_made_is_told_even_if_the_look_for_another_one_fails(
 
     assert stopped(monkeypatch, Account(), active=throttled) == 0
     said = " ".join(capsys.readouterr().out.split())
-    assert "the execution one was stopped" in said
-    assert "not known whether another deployment is under way" in said
+    assert "stopped execution one" in said
+    assert "Could not check whether another deployment is in progress" in said
 
 
 def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
@@ -83,8 +83,8 @@ def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
     pending = {"d-0": Deployment("d-0", Progress.RUNNING)}
     assert stopped(monkeypatch, account, active=lambda: "d-0", describe=pending.get) == 0
     said = " ".join(capsys.readouterr().out.split())
-    assert "d-0, which was stopped for it" in said
-    assert "was not stopped" not in said
+    assert "d-0 was already stopped to make way for it" in said
+    assert "is still in progress" not in said
 
 
 def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
@@ -93,7 +93,10 @@ def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
         DeploymentObservation(0, 0, 60, ended, checks=(ADA.record,)), Policy()
     )
     assert meaning.error == "StoppedByRequest"
-    assert meaning.cause == "the deployment was stopped by ada (before it began): the menu: empty"
+    assert (
+        meaning.cause
+        == "the deployment was stopped by ada (before the first stage): the menu: empty"
+    )
     assert "who" not in meaning.advice
 
 
@@ -105,4 +108,4 @@ def test_history_and_the_page_show_who_stopped_it_and_why(cause, data):
     found = chronicle.record(replace(FAILED, cause=cause), Position("Failed", data), 0)
     assert history.history_page([found]).endswith("\n  stopped by ada: the menu: empty")
     facts = chronicle.facts(found)
-    assert (facts["stopped by"], facts["because"]) == ("ada", "the menu: empty")
+    assert (facts["stopped by"], facts["reason"]) == ("ada", "the menu: empty")

@@ -16,7 +16,10 @@ from tests.crash.calls import FaultyRaft
 
 @pytest.mark.parametrize(
     ("hashes", "code", "said"),
-    [("xxx", 0, "3 members agree in their hashes"), ("xxy", 4, "The copy of 10.0.0.3 differs")],
+    [
+        ("xxx", 0, "Data matches on 3 members (compared their hashes)"),
+        ("xxy", 4, "The data on 10.0.0.3 differs"),
+    ],
 )
 def test_copies_that_differ_fail_it(world, monkeypatch, tmp_path, capsys, hashes, code, said):
     def invoke(FunctionName, Payload):

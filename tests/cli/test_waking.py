@@ -43,7 +43,10 @@ def test_a_command_waits_and_says_why(
     inactive: Path, capsys: pytest.CaptureFixture[str], verb: str
 ) -> None:
     assert main([verb, "--config", str(inactive)]) == 0
-    assert capsys.readouterr().err.count("Lambda is waking the function Observe") == 1
+    assert (
+        capsys.readouterr().err.count("waiting for Lambda to reactivate the idle function Observe")
+        == 1
+    )
 
 
 def test_stop_does_not_wait(inactive: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -34,7 +34,7 @@ def test_a_view_that_could_not_ask_aws_is_shown_again(monkeypatch: pytest.Monkey
     service: Any = SimpleNamespace(executions=executions)
     assert watch._to_the_end(service, execution, Timeline(), view) == execution
     assert answers == []
-    assert complaints == ["no reply (this command keeps trying, and the deployment goes on)"]
+    assert complaints == ["no reply (retrying; the deployment continues)"]
 
 
 def test_the_terminal_shows_an_event_at_once(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -104,7 +104,7 @@ def test_without_rehearsals_it_says_how_to_install_them(
 ) -> None:
     monkeypatch.setattr("quorumshift.cli.installation.find_spec", lambda _: None)
     assert main(["schema", "rehearse"]) == 2
-    assert "rehearsals are not installed here" in capsys.readouterr().err
+    assert "the `rehearsal` extra is not installed" in capsys.readouterr().err
 
 
 # Reports do not fail on data of another version.

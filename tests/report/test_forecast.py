@@ -359,7 +359,9 @@ def test_a_voter_in_an_old_term_does_not_learn_of_a_new_leader() -> None:
 
 
 def test_no_row_is_reached_without_a_leader() -> None:
-    with pytest.raises(ValueError, match="a path needs a leader: No node leads"):
+    with pytest.raises(
+        ValueError, match="cannot plan a handover without a leader: There is no leader"
+    ):
         at_row_of(fleet(3, 3), fleet(3, 3, leader=""))
 
 

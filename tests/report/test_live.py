@@ -69,7 +69,7 @@ def test_a_log_shows_the_figures_from_time_to_time(
     until(lambda: stream.getvalue().count("load") > 2)
     log.close()
     lines = [line.partition(" s  ")[2] for line in stream.getvalue().splitlines()]
-    assert lines[0] == "load        1,234 requests, 0 failed, 99th percentile 12.2 ms"
+    assert lines[0] == "load        1,234 requests, 0 failed, p99 12.2 ms"
     assert (f"players     {SAID}" in lines) is players
 
 

@@ -31,10 +31,10 @@ def test_each_node_has_a_line_with_zone_vote_and_lock() -> None:
     assert table(seen) == [
         "node  address  zone        raft    task",
         "b1    b1       eu-west-1a  leader  locked until 1970-01-12 15:46Z",
-        "b2    b3       -           voter   runs",
+        "b2    b3       -           voter   running",
         "b3    b5       -           -       not ready",
-        "x1    b2       -           voter   told to stop",
-        "x2    b4       -           voter   ended",
+        "x1    b2       -           voter   stopping",
+        "x2    b4       -           voter   stopped",
     ]
 
 
@@ -48,9 +48,8 @@ def test_the_longest_usual_names_fit_into_80_columns() -> None:
 def test_votes_without_a_lock_are_named_once_for_each_reason() -> None:
     rows = node_rows(fleet(4, 0, locked="b1", silent="b4"), Policy(), deploying=False)
     assert lock_remarks(rows) == [
-        "b2, b3 are not locked: nobody has locked the vote yet; the periodic reconciler does "
-        "so within ten minutes.",
-        "b4 is not locked: only healthy votes are locked, and b4 does not answer.",
+        "b2, b3 are not locked: the periodic reconciler will lock this voter within ten minutes.",
+        "b4 is not locked: only healthy voters are locked, and b4 did not respond.",
     ]
 
 
@@ -58,26 +57,26 @@ def test_a_lock_of_somebody_else_is_named() -> None:
     seen = fleet(3, 0, locked="b1 b2 b3")
     seen = with_node(seen, "b2", foreign_until=seen.nodes[1].locked_until)
     assert lock_remarks(node_rows(seen, Policy(), deploying=False)) == [
-        "b2 is protected by somebody else."
+        "b2 is under scale-in protection that quorumshift did not set."
     ]
 
 
 def test_the_number_of_tasks_stands_beside_how_many_should_vote() -> None:
-    assert count_line(fleet(3, 0)) == "3 tasks; 3 should vote, 3 do"
+    assert count_line(fleet(3, 0)) == "3 tasks, 3 voting (target 3)"
     four = replace(fleet(4, 0, voters="b1 b2 b3"), wanted_voters=3)
-    assert count_line(four) == "4 tasks; 3 should vote, 3 do"
+    assert count_line(four) == "4 tasks, 3 voting (target 3)"
     copied = replace(fleet(3, 0), read_replicas=("e1", "e2"))
-    assert count_line(copied).endswith("; outside the service e1 and e2 learn, and stay")
-    assert count_line(fleet(5, 0, desired=3)) == "5 tasks, 3 are wanted; 3 should vote, 5 do"
+    assert count_line(copied).endswith("; learners outside the service (left unchanged): e1 and e2")
+    assert count_line(fleet(5, 0, desired=3)) == "5 tasks (3 desired), 5 voting (target 3)"
     assumed = replace(fleet(3, 0), nodes=(*fleet(3, 0).nodes, _assumed()))
-    assert count_line(assumed, ["green-1"]) == "3 tasks; 3 should vote, 3 do"
+    assert count_line(assumed, ["green-1"]) == "3 tasks, 3 voting (target 3)"
 
 
 def test_it_is_said_why_new_tasks_do_not_vote_yet() -> None:
     seen = replace(fleet(5, 0, voters="b1 b2 b3"), wanted_voters=3, more_votes_at=36_600.0)
     assert count_line(seen) == (
-        "5 tasks; 3 should vote, 3 do; the others wait until 10:10Z, because the service was "
-        "scaled in"
+        "5 tasks, 3 voting (target 3); no more voters are added until 10:10Z, because the "
+        "service was scaled in"
     )
 
 

@@ -67,7 +67,7 @@ def test_the_page_is_no_wider_than_it_says_and_tells_everything() -> None:
     for said in ("Rolled back", "slow-green", "3,258 sent, 0 failed", "1 change;", "0.25 s"):
         assert said in page
     assert "hooks     1 passed" in page
-    assert "asked by  schedule" in page
+    assert "initiator schedule" in page
 
 
 def test_states_and_reasons_are_for_debugging_and_the_verdict_is_last() -> None:
@@ -89,7 +89,7 @@ def test_lesser_rows_give_way_to_a_long_cause() -> None:
 
 def test_an_end_without_a_fault_names_a_machine_that_was_too_busy() -> None:
     busy = replace(RESULT, fault=None, busy_percent=97)
-    assert "machine   its processors were 97 % busy" in as_text(busy)
+    assert "machine   CPU usage was 97%" in as_text(busy)
     assert "--rate 10" in " ".join(as_text(replace(busy, rate=40)).split())
     assert "--players" not in as_text(busy)
     assert "--players 30" in as_text(replace(busy, players=PlayersFound.of(PLAYERS)))
@@ -119,7 +119,7 @@ def test_what_was_not_measured_shows_no_number() -> None:
         for name in ("writes", "quorum", "leader")
     }
     lines = as_text(replace(RESULT, **unseen)).splitlines()
-    assert [line.split()[0] for line in lines if "  not measured: " in line] == list(unseen)
+    assert [line.split()[0] for line in lines if "  not measured (" in line] == list(unseen)
 
 
 def test_a_service_without_players_says_nothing_of_them() -> None:
@@ -133,8 +133,8 @@ def test_players_stand_on_the_page_and_in_json() -> None:
     assert max(len(line) for line in page.splitlines()) <= 80
     said = " ".join(page.split())
     for part in (
-        "players 299 connected; 280 changed over when their node told them, 12 because their",
-        "longest gap 0.25 s; 5,430 commands acknowledged, 1 refused, 1 unanswered, 0 lost",
+        "players 299 connected; 280 reconnected gracefully, 12 after a dropped",
+        "longest gap 0.25 s; 5,430 commands acknowledged, 1 rejected, 1 unanswered, 0 lost",
     ):
         assert part in said
     assert json.loads(as_json(result))["players"] == {

@@ -33,7 +33,7 @@ def drawn(seen: Scene, after: float = 1.0, width: int = 80, height: int = 40) ->
 def test_before_anything_is_known() -> None:
     told = replayed("deployed", "Receive")
     text = drawn(scene(told.execution, Timeline(), told.execution.started))
-    assert "Under way" in text
+    assert "In progress" in text
     assert "image v1" in text
     assert "quorumshift stop github-1001-deploy" in text
 
@@ -58,7 +58,7 @@ def test_while_a_person_is_waited_for() -> None:
     stages = [{"name": "AfterAllowTraffic", "status": "running"}]
     checks = [to_json(asking_for_handover("", 0))]
     told.timeline.document = {"observation": {"rollout": {"stages": stages}, "checks": checks}}
-    wanted = "approval  waits for `quorumshift approve` or `quorumshift reject`"
+    wanted = "approval  waiting for `quorumshift approve` or `quorumshift reject`"
     assert wanted in drawn(seen(told))
     checks.clear()
     assert wanted not in drawn(seen(told))
@@ -72,11 +72,11 @@ def test_while_the_traffic_moves() -> None:
     assert "· AfterAllowTraffic" in text
     traffic = next(line for line in text.splitlines() if "traffic  █" in line)
     weights = told.record["traffic"]
-    assert f"blue {weights['blue']:g} %, green {weights['green']:g} %" in traffic
+    assert f"blue {weights['blue']:g}%, green {weights['green']:g}%" in traffic
     assert traffic.count("▒") == round(40 * weights["green"] / 100)
     assert traffic.count("█") + traffic.count("▒") == 40
     assert "AfterInstall pass" in text
-    assert "4 quiet" in text
+    assert "4 not firing" in text
     assert "3 voters: 127.71.2.13 (leader), 127.71.2.14, 127.71.2.15" in text
     assert "learner" not in text
 
@@ -112,7 +112,7 @@ def test_a_hook_that_says_no_and_the_end() -> None:
     assert "AfterAllowTraffic FAIL" in text
     flat = " ".join(text.replace("│", " ").split())
     assert "AfterAllowTraffic: the rollout was stopped (the votes are with blue)" in flat
-    assert "blue 100 %, green 0 %" in text
+    assert "blue 100%, green 0%" in text
     assert "blue      3 voters: 127.71.2.19 (leader), 127.71.2.20, 127.71.2.21" in text
     assert "│ green " not in text
     assert "somebody stopped the rollout" in text
@@ -123,7 +123,7 @@ def test_a_hook_that_says_no_and_the_end() -> None:
 
 def test_tasks_of_green_that_stopped() -> None:
     text = drawn(seen(replayed("rolled-back", "StopDeployment")))
-    assert "tasks    5 of green stopped; the last one: Essential container in task" in text
+    assert "tasks    5 green tasks stopped. Latest reason: Essential container in task" in text
     assert "▶ Install" in text
 
 
@@ -139,7 +139,8 @@ def test_an_alarm_in_alarm_state() -> None:
     assert f"{alarm['name']} in ALARM: too slow" in drawn(seen(told))
     rollout = {**observation["rollout"], "ignoresAlarms": True}
     told.timeline.document["observation"] |= {"rollout": rollout}
-    assert f"{alarm['name']} in ALARM, which stops nothing: too slow" in drawn(seen(told))
+    unwrapped = " ".join(drawn(seen(told)).replace("│", "").split())
+    assert f"{alarm['name']} in ALARM (all alarms are ignored): too slow" in unwrapped
 
 
 def test_alarms_that_are_switched_off_are_not_called_quiet() -> None:
@@ -148,7 +149,7 @@ def test_alarms_that_are_switched_off_are_not_called_quiet() -> None:
     observation = document["observation"]
     alarms = [{**one, "off": True} for one in observation["alarms"]]
     told.timeline.document = {**document, "observation": {**observation, "alarms": alarms}}
-    assert f"{len(alarms)} switched off in the deployment group" in drawn(seen(told))
+    assert f"{len(alarms)} disabled in the deployment group" in drawn(seen(told))
 
 
 @pytest.mark.parametrize("name", ["deployed", "stopped", "rolled-back"])
@@ -175,8 +176,8 @@ def test_a_command_with_the_longest_name_stays_whole(monkeypatch) -> None:
 
 def test_the_picture_says_if_aws_is_slow_or_fails() -> None:
     told = replayed("deployed", "VerifyRaft")
-    assert "AWS last answered" not in drawn(seen(told), after=9)
-    assert "AWS last answered 0:42 ago" in drawn(seen(told), after=42)
+    assert "No response from AWS" not in drawn(seen(told), after=9)
+    assert "No response from AWS for 0:42" in drawn(seen(told), after=42)
     view = Drawn(told.execution)
     view.show(told.execution, told.timeline, [])
     view.complain("no reply from AWS")

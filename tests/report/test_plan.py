@@ -60,7 +60,7 @@ def test_three_nodes_fit(width: int) -> None:
 @pytest.mark.extended
 def test_many_nodes_are_split_into_several_grids() -> None:
     page = as_text(preview_handover(fleet(9, 9), Colour.GREEN, ETCD, Policy()), 100)
-    grid = page[page.index("If one node died") :]
+    grid = page[page.index("If a node fails") :]
     assert max(len(line) for line in grid.splitlines()) <= 100
     assert grid.count("step") >= 2
     heads = " ".join(line for line in grid.splitlines() if " step " in line)
@@ -76,7 +76,7 @@ def test_a_line_stands_before_the_step_from_which_the_quorum_needs_green() -> No
 
 def test_a_line_stands_before_the_step_from_which_blue_is_a_quorum_again() -> None:
     lines = as_text(prospect("back-past-the-point-of-no-return")).splitlines()
-    (mark,) = [at for at, line in enumerate(lines) if "blue alone is a quorum again" in line]
+    (mark,) = [at for at, line in enumerate(lines) if "blue alone has a quorum again" in line]
     assert [lines[at].split()[-2] for at in (mark - 1, mark + 1)] == ["no", "yes"]
 
 
@@ -95,10 +95,10 @@ def test_nodes_have_short_names_in_the_order_of_their_addresses() -> None:
 @pytest.mark.parametrize(
     ("death", "says"),
     [
-        (TaskLoss("a", RaftRole.VOTER, 1, False, PredictedOutcome.GOES_ON), "1 on"),
+        (TaskLoss("a", RaftRole.VOTER, 1, False, PredictedOutcome.GOES_ON), "1 go"),
         (TaskLoss("a", RaftRole.VOTER, 0, True, PredictedOutcome.TURNS_BACK), "0 back~"),
         (TaskLoss("a", RaftRole.VOTER, -1, True, PredictedOutcome.QUORUM_LOST), "LOST~"),
-        (TaskLoss("a", RaftRole.LEARNER, 1, False, PredictedOutcome.GOES_ON), "1 on"),
+        (TaskLoss("a", RaftRole.LEARNER, 1, False, PredictedOutcome.GOES_ON), "1 go"),
         (TaskLoss("a", RaftRole.NON_MEMBER, 1, False, PredictedOutcome.GOES_ON), "."),
         (TaskLoss("a", RaftRole.NON_MEMBER, 1, False, PredictedOutcome.WAITS), "1 wait"),
     ],
@@ -178,16 +178,16 @@ def test_the_page_names_the_step_after_which_a_deployment_cannot_be_undone() -> 
         row.step is not None and row.step.kind is StepKind.REMOVE for row in found.plan.path
     ]
     last = max(at for at, removal in enumerate(removals) if removal)
-    assert f"cannot be undone once the last old voter has left (step {last})." in page
+    assert f"cannot be rolled back once the last old voter is removed (step {last})." in page
     rest = replace(found.plan, path=found.plan.path[last:])
     over = replace(found, plan=rest, forecast=found.forecast[last:])
-    assert "this deployment cannot be undone any more" in " ".join(as_text(over).split())
-    assert "cannot be undone" not in as_text(replace(found, goal=Colour.BLUE))
+    assert "this deployment can no longer be rolled back" in " ".join(as_text(over).split())
+    assert "be rolled back" not in as_text(replace(found, goal=Colour.BLUE))
 
 
 def test_the_page_says_what_it_costs_that_a_raft_lacks_calls() -> None:
     found = preview_handover(fleet(4, 4), Colour.GREEN, NEITHER, Policy())
     page, ends = " ".join(as_text(found).split()), len(found.plan.path) - 2
-    assert f"step {ends} ends the leader's task, and writes wait for one election" in page
+    assert f"step {ends} stops the leader's task and writes pause for one election" in page
     assert "a new voter counts as failed until it has caught up" in page
-    assert "No single death loses the quorum" in page
+    assert "The quorum survives a single node failure at every step" in page

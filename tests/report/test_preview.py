@@ -25,9 +25,9 @@ def test_the_whole_page() -> None:
         "from       app:3",
         "to         a new revision",
         "changes    app.image: app@sha256:1 → app@sha256:2",
-        "traffic    green 10 % at once, 10 % more every 1 min, 100 % after 9 min",
+        "traffic    green 10% immediately, 10% more every 1 min, 100% after 9 min",
         "           (CodeDeployDefault.ECSLinear10PercentEvery1Minutes)",
-        "blue       ends 5 min after the last step",
+        "blue       stops 5 min after the last step",
         "votes      green votes, in 14 steps; tolerance never below 1; leadership moves once",
     ]
 
@@ -47,12 +47,12 @@ def test_changes_of_every_kind() -> None:
     assert "changes    app.environment.A: changed" in page
     assert "           app.environment.B: added (…)" in page
     assert "           app.cpu: removed (1)" in page
-    assert "green 10 % at once, 100 % after 5 min" in page
+    assert "green 10% immediately, 100% after 5 min" in page
 
 
 def test_nothing_changes_or_nobody_knows_yet() -> None:
     assert "the same revision is deployed again" in preview_page(replace(PREVIEW, changes=()))
-    assert "once it is built" in preview_page(replace(PREVIEW, changes=None))
+    assert "which has not been built yet" in preview_page(replace(PREVIEW, changes=None))
 
 
 def test_all_at_once() -> None:
@@ -61,11 +61,11 @@ def test_all_at_once() -> None:
 
 def test_what_cannot_be_undone_is_said_before_the_notes() -> None:
     page = preview_page(replace(PREVIEW, irreversible=True, notes=("look",)))
-    assert page.splitlines()[-3].startswith("CAUTION    this deployment cannot be undone")
+    assert page.splitlines()[-3].startswith("CAUTION    this deployment is irreversible")
 
 
 def test_who_must_approve_it_is_said_before_the_traffic() -> None:
     page = preview_page(replace(PREVIEW, approve=("before-traffic", "before-handover")))
     assert page.index("traffic ") < page.index("within 15 minutes, before the votes move")
-    assert page.index("approval   it must be approved") < page.index("traffic ")
+    assert page.index("approval   run `quorumshift approve`") < page.index("traffic ")
     assert "approval" not in preview_page(PREVIEW)

@@ -47,23 +47,23 @@ BAD = replace(
 BOTH = {"baseline": BAD, "quorumshift": GOOD}
 
 PAGE = """\
-logs of baseline: /tmp/quorumshift-rehearsal-a
-logs of quorumshift: /tmp/quorumshift-rehearsal-b
+baseline logs: /tmp/quorumshift-rehearsal-a
+quorumshift logs: /tmp/quorumshift-rehearsal-b
 
                           baseline                quorumshift
-serves                    version 2               version 2
+serving                   version 2               version 2
 requests sent             5,844                   7,488
 requests failed           2,344                   0
-99th percentile           10,899.8 ms             13.5 ms
+p99 latency               10,899.8 ms             13.5 ms
 writes acknowledged       1,752                   3,744
 writes failed             1,172                   0
 acknowledged, then lost   unknown                 0
 acknowledged, unreadable  1,752                   0
-longest stall of a write  10,980 ms               39 ms
-without a quorum          24.4 s, to the end      0.0 s
-without a leader          24.4 s                  0.0 s
+longest write stall       10,980 ms               39 ms
+time without quorum       24.4 s, not regained    0.0 s
+time without a leader     24.4 s                  0.0 s
 outcome                   Deployed                Deployed
-baseline: no quorum answers; nothing can be read or written any more"""
+baseline: the cluster never regained quorum, so all reads and writes fail"""
 
 
 def test_the_page() -> None:
@@ -79,10 +79,10 @@ def test_players_get_rows_of_their_own() -> None:
     at = PAGE.index("\noutcome")
     rows = """
 players connected         112                     300
-connections broken        1,902                   0
-longest gap of a player   11.25 s                 0.00 s
+connections dropped       1,902                   0
+longest disconnection     11.25 s                 0.00 s
 commands acknowledged     702                     1,914
-commands not answered     298                     0"""
+commands unanswered       298                     0"""
     assert page == PAGE[:at] + rows + PAGE[at:]
 
 

@@ -37,24 +37,24 @@ FOUND: dict[str, Any] = {
     "execution": None,
     "last": RECORD,
     "cluster": {**to_json(assess(fleet(3, 0), Policy())), "reasons": ["All is well."]},
-    "tasks": "3 tasks; 3 should vote, 3 do",
+    "tasks": "3 tasks, 3 voting (target 3)",
     "trouble": "",
 }
 
 
 def test_nothing_is_under_way() -> None:
     assert status_page(FOUND).splitlines() == [
-        "quorum     yes: 3 of 3 voters are healthy, and it takes 2",
-        "tolerance  1 more node may fail",
+        "quorum     OK: 3 of 3 voters healthy (2 required)",
+        "tolerance  1 more node can fail without losing quorum",
         "next       nothing",
         "",
         "service    app",
         "revision   app:3, app:v1",
         "users      app:3 serves all traffic: 3 healthy targets",
-        "deployment none is under way",
+        "deployment none in progress",
         "last       one, 2026-11-23T06:48:40Z: rolled back. an alarm rang.",
         "cluster    All is well.",
-        "nodes      3 tasks; 3 should vote, 3 do",
+        "nodes      3 tasks, 3 voting (target 3)",
     ]
 
 
@@ -67,9 +67,9 @@ def test_a_rollback_is_under_way() -> None:
     }
     found = {**FOUND, "deployment": deployment, "execution": RECORD, "last": None}
     page = status_page(found)
-    assert "deployment d-2 at its beginning, rolls d-1 back\n" in page
-    assert "traffic    blue 90 %, green 10 %\n" in page
-    assert "execution  one at PollDeployment for 1:15: image v2, asked by ada; " in page
+    assert "deployment d-2 at the start, rolling back d-1\n" in page
+    assert "traffic    blue 90%, green 10%\n" in page
+    assert "execution  one at PollDeployment for 1:15: image v2, started by ada; " in page
     assert f"executions/details/{RECORD['executionArn']}\n" in page
     assert "last" not in page
 
@@ -101,20 +101,21 @@ def test_the_nodes_come_after_the_answers() -> None:
     rows = node_rows(fleet(3, 0, locked="b1 b3"), Policy(), deploying=True)
     lines = status_page(FOUND, rows, 80).splitlines()
     assert lines[3:9] == ["", *node_table(rows), ""]
-    assert (
-        lines[-1] == "locks      b2 is not locked: during a deployment a locked quorum is enough."
-    )
+    assert lines[-2:] == [
+        "locks      b2 is not locked: only a quorum of voters needs to be locked during a",
+        "           deployment.",
+    ]
 
 
 def test_an_execution_that_has_no_deployment_yet() -> None:
     page = status_page({**FOUND, "execution": RECORD, "last": None})
-    assert "deployment none at this moment\nexecution  one at PollDeployment" in page
+    assert "deployment none right now\nexecution  one at PollDeployment" in page
     assert "last" not in page
 
 
 def test_a_verdict_while_a_deployment_is_under_way() -> None:
     page = verdict_as_text(assess(fleet(3, 0), Policy()), "d-1")
-    assert page.endswith("\n  deployment d-1 is under way, so another one would be refused")
+    assert page.endswith("\n  deployment d-1 is in progress, so a new deployment would be rejected")
 
 
 def test_the_first_deployment_of_all() -> None:
@@ -124,9 +125,9 @@ def test_the_first_deployment_of_all() -> None:
 def test_history_is_a_table() -> None:
     row = {**RECORD, "revision": {"to": "arn:aws:ecs:r:1:task-definition/app:4"}}
     assert history([row, RECORD]).splitlines() == [
-        "started              outcome      revision  took  asked by  execution",
-        "2026-11-23 06:48:40  Rolled back  app:4     1:15  ada       one",
-        "2026-11-23 06:48:40  Rolled back  image v2  1:15  ada       one",
+        "started              outcome      revision  took  started by  execution",
+        "2026-11-23 06:48:40  Rolled back  app:4     1:15  ada         one",
+        "2026-11-23 06:48:40  Rolled back  image v2  1:15  ada         one",
     ]
 
 

@@ -12,12 +12,15 @@ def test_the_page_tells_the_end_the_hooks_with_evidence_the_states_and_the_times
     assert page.startswith("## ✅ Deployed: sample:3\n")
     assert "[github-1001-deploy](https://console)" in page
     assert "| took | 0:32 |" in page
-    assert page.count("<summary>Evidence of ") == 5
+    assert page.count("<summary>Evidence for ") == 5
     assert '"locked": [' in page
     assert "| AfterAllowTraffic | pass | Without blue, 3 of 3 voters stay healthy" in page
-    assert "| 09:05:43 | Deployment: AllowTraffic | traffic | blue 90 %, green 10 % |" in page
+    assert "| 09:05:43 | Deployment: AllowTraffic | traffic | blue 90%, green 10% |" in page
     assert page.rstrip().endswith("Nothing is left to do.")
-    assert "↩️ Rolled back: sample:2" in replayed("rolled-back").markdown()
+    assert (
+        "↩️ Rolled back to revision sample:1: revision sample:2"
+        in replayed("rolled-back").markdown()
+    )
 
 
 def test_the_picture_counts_the_ways_and_marks_what_failed() -> None:

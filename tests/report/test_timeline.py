@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
+from quorumshift.domain.cluster.health import assess
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
+from quorumshift.report.guard_view import GuardView
 from quorumshift.report.record import (
     HEADS,
     as_text,
@@ -15,8 +20,10 @@ from quorumshift.report.record import (
     line,
     record,
     title,
+    titled,
     worth_a_line,
 )
+from tests.domain.strategies import fleet
 from tests.report.recorded import NAMES, is_as_kept, replayed
 
 
@@ -25,7 +32,7 @@ def test_a_deployment_is_told_from_its_history_alone() -> None:
     text = "\n".join(told.lines)
     assert "revision    sample:2 → sample:3 (registered), " in text
     assert "hook        BeforeInstall: pass. 3 of 3 voters are healthy" in text
-    assert "traffic     blue 50 %, green 50 %" in text
+    assert "traffic     blue 50%, green 50%" in text
     assert "learners 127.71.2.18; leader 127.71.2.13" in text
     assert "WaitForDeployment" not in text
     assert not any("alarm" in one for one in told.lines)  # quiet ones are no news
@@ -42,12 +49,14 @@ def test_only_the_cluster_is_described_twice() -> None:
 def test_a_rollback_tells_why() -> None:
     told = replayed("rolled-back")
     text = "\n".join(told.lines)
-    assert "of green stopped: Essential container in task exited, exit code 1\n" in text
+    assert re.search(
+        r"green task \w+ stopped: Essential container in task exited, exit code 1\n", text
+    )
     assert "skipped" not in text
     assert "ERROR       TasksDoNotStart: 5 green tasks stopped; the last one: " in text
     assert "fix the image, and deploy it again.\n" in text
     assert "stop        the deployment was stopped\n" in text
-    assert "rollback    deployment d-MMF82CK64 rolls it back\n" in text
+    assert "rollback    rolling back with deployment d-MMF82CK64\n" in text
     assert "outcome     5 green tasks stopped; the last one: " in text
     assert told.ending is ExecutionResult.ROLLED_BACK
 
@@ -57,9 +66,10 @@ def test_a_stopped_deployment_says_where_it_was_and_how_it_was_rolled_back() -> 
     text = "\n".join(told.lines)
     assert "stage       AfterAllowTraffic failed: The deployment was stopped by a user." in text
     assert "ERROR       StoppedByRequest: somebody stopped the rollout (after " in text
-    assert told.page.startswith("Rolled back (StoppedByRequest)\n")
+    assert told.page.startswith("Rolled back to revision sample:4: revision sample:5 ")
+    assert " (StoppedByRequest)\n  execution " in told.page
     assert "serves all traffic: 3 healthy targets" in told.page
-    assert "asked by   octocat" in told.page
+    assert "started by octocat" in told.page
     assert all(len(one) <= 100 or "sha256" in one for one in told.page.splitlines())
 
 
@@ -83,17 +93,19 @@ def test_the_clock(seconds: float, text: str) -> None:
 
 def test_every_ending_has_its_words() -> None:
     for ending in ExecutionResult:
-        assert title({"ending": ending.value}, "app:2").startswith(f"{HEADS[ending]}: app:2")
-    assert title({"ending": "refused"}) == "Refused (nothing was touched)"
+        assert titled({"ending": ending.value, "revision": {"to": "app:2"}}).startswith(
+            f"{HEADS[ending]}: app:2"
+        )
+    assert title({"ending": "refused"}) == "Refused (nothing was changed)"
 
 
 @pytest.mark.parametrize(
-    ("status", "cause"), [("ABORTED", "was stopped by hand"), ("TIMED_OUT", "took too long")]
+    ("status", "cause"), [("ABORTED", "was stopped manually"), ("TIMED_OUT", "timed out")]
 )
 def test_an_end_without_a_cause_is_given_one(status: str, cause: str) -> None:
     told = replayed("deployed", "WaitForDeployment", status=status)
     assert told.record["cause"] == f"the execution {cause}"
-    assert "it did not see how its deployment ended" in told.page
+    assert "the deployment's result is unknown" in told.page
 
 
 def test_the_end_of_a_stopped_deployment_reads_as_kept() -> None:
@@ -121,3 +133,8 @@ def test_the_end_fits_a_narrow_terminal(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     lines = replayed("stopped").page.splitlines()
     assert [one for one in lines if len(one) > 80 and "sha256:" not in one] == []
+
+
+def test_a_guard_omits_the_leaders_address_before_nodes_have_names() -> None:
+    verdict = to_json(assess(fleet(3, 0), Policy()))
+    assert "healthy (one leader, term 7)" in GuardView({}).first_verdict(verdict)

@@ -37,8 +37,8 @@ def test_news_is_told_once_and_in_order() -> None:
         "deployment d-",
         "stage BeforeInstall running",
         "hook AfterInstall: pass. 3 green tasks run",
-        "traffic blue 90 %, green 10 %",
-        "traffic blue 0 %, green 100 %",
+        "traffic blue 90%, green 10%",
+        "traffic blue 0%, green 100%",
         "votes 2 blue, 1 green",
         "votes 3 green",
     ]
@@ -66,7 +66,7 @@ def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
     for ringing, says in (
         (False, []),
         (True, ["slow is in ALARM state: r"]),
-        (False, ["slow is quiet"]),
+        (False, ["slow is not in ALARM state"]),
     ):
         seen = {"alarms": [{"name": "slow", "ringing": ringing, "reason": "r"}]}
         event = Event(1, 0.0, EventType.LEFT, "PollDeployment", {"observation": seen})
@@ -140,7 +140,7 @@ def test_a_redriven_execution_goes_on_in_the_state_where_it_had_ended(entered_an
     assert redriven.timeline.visits == plain.timeline.visits
     assert redriven.ending is ExecutionResult.DEPLOYED
     assert set(redriven.lines) - set(plain.lines) == {
-        "redrive     redrive 1: the execution goes on where it had ended"
+        "redrive     redrive 1: the execution resumed from where it stopped"
     }
     midway = told({**found["described"], "status": "RUNNING"}, history[: at + 3])
     assert midway.ending is ExecutionResult.RUNNING
@@ -187,7 +187,7 @@ def test_what_the_engine_says_is_news_with_its_data() -> None:
         (
             Event(5, 0.0, EventType.REDRIVEN, count=2),
             "redrive",
-            "redrive 2: the execution goes on where it had ended",
+            "redrive 2: the execution resumed from where it stopped",
             {"count": 2},
         ),
         (

@@ -78,6 +78,7 @@ MOVED = {
     "rolling#between-deployments": "operations#change-a-guarded-cluster",
     "rolling#deploy": "deploy",
     "rolling#guard-a-running-cluster": "install",
+    "rolling#in-a-companys-account": "install#install-in-a-restricted-account",
     "rolling#other-peoples-deployments": "deploy#with-your-pipeline",
     "rolling#rolling-deployments": "before-you-install",
     "rolling#several-guards-and-no-file": "operations#manage-guards-without-a-configuration-file",

@@ -85,19 +85,19 @@ def test_a_moment_of_a_deployment(page: Page, opened: Open) -> None:
     told = document()
     step = next(frame for frame in told["frames"] if "promote g1" in frame.get("says", ""))
     opened({**told, "cause": HOSTILE}, step["at"] - told["began"])
-    assert text(page, "says") == "The votes move to green: promote g1"
+    assert text(page, "says") == "Moving the votes to green: promote g1"
     assert text(page, "quorum").startswith(
-        "3 voters, 3 healthy; 2 must agree, so 1 may fail; b1 leads"
+        "3 of 3 voters healthy (2 required), so 1 can fail. Leader: b1"
     )
     assert "lag 0" in text(page, "nodes")
-    page.get_by_label("Moment").press("End")
+    page.get_by_label("Timeline position").press("End")
     assert text(page, "says") == "Deployed: task definition current"
     assert text(page, "cause").startswith("</script><script>alert(1)</script>")
 
 
 def test_a_turn_is_marked_among_the_steps_and_on_the_time_strip(page: Page, opened: Open) -> None:
     opened(turned_back())
-    before, after = text(page, "path").split("turned back to blue: ")
+    before, after = text(page, "path").split("rolled back to blue: ")
     assert "from here the quorum needs green" in before
     assert "remove g" in after
     assert page.locator(".t-turn").get_attribute("d")
@@ -113,15 +113,15 @@ def test_a_screen_reader_tells_how_each_stage_stands(page: Page, opened: Open) -
 def test_a_report_of_what_still_ran_ends_when_it_was_written(page: Page, opened: Open) -> None:
     told = document()
     opened({**told, "ending": "running", "ended": None, "now": told["began"] + 200})
-    assert text(page, "clock") == "for 3:20"
+    assert text(page, "clock") == "running for 3:20"
 
 
 @pytest.mark.parametrize(
     ("schedule", "seen", "ends"),
     [
-        ("", "The votes move to green: promote g2", "Deployed"),
-        (ROLLED_BACK, "Stops the deployment if it still runs", "Rolled back"),
-        (APPROVED, "Green waits for an approval", "Deployed"),
+        ("", "Moving the votes to green: promote g2", "Deployed"),
+        (ROLLED_BACK, "Stops the deployment if it is still running", "Rolled back"),
+        (APPROVED, "Waiting for approval", "Deployed"),
     ],
 )
 def test_a_deployment_while_it_runs(page: Page, schedule: str, seen: str, ends: str) -> None:
@@ -174,7 +174,7 @@ def test_a_connection_that_was_lost(page: Page) -> None:
             live.tell(more)
         shows(page, "says", "Deployed")
     told = page.evaluate("told")
-    assert "The command that serves this page has ended." in told[0]
+    assert "no longer updating, because the quorumshift command has exited." in told[0]
     assert told[-1] == text(page, "link") == ""
     log = page.locator("#log").text_content() or ""
     assert [one["text"] for one in document()["news"] if one["text"] not in log] == []
@@ -193,7 +193,7 @@ def test_a_page_that_is_opened_before_the_first_update(page: Page) -> None:
     first = next(iter(replayed()))
     with contextlib.closing(LivePage(lambda action: action)) as live:
         page.goto(live.url)
-        assert (page.title(), text(page, "says")) == ("Deployment", "It begins")
+        assert (page.title(), text(page, "says")) == ("Deployment", "Starting")
         live.tell(first)
         shows(page, "about", first["execution"])
         assert first["execution"] in page.title()
@@ -207,7 +207,7 @@ def test_when_the_command_has_ended(page: Page) -> None:
             live.tell({**more, "actions": [{"name": "stop", "label": "Stop", "does": "Stop it."}]})
         page.goto(live.url)
         page.get_by_role("button", name="Stop").wait_for()
-    shows(page, "link", f"To stop it, type: quorumshift stop {told[0]['execution']}")
+    shows(page, "link", f"To stop it, run: quorumshift stop {told[0]['execution']}")
     assert page.get_by_role("button", name="Stop").count() == 0
 
 
@@ -241,7 +241,7 @@ def test_a_person_approves(page: Page) -> None:
                 break
         which.append(str(view.model.document["deployment"]["id"]))
         page.goto(view.url)
-        shows(page, "says", "Green waits for an approval")
+        shows(page, "says", "Waiting for approval")
         assert page.locator("#trial a").get_attribute("href") == "https://lb.example:9090"
         looks = "all => all.map(one => getComputedStyle(one).color)"
         assert len(set(page.locator("#actions button").evaluate_all(looks))) == 3
@@ -250,7 +250,7 @@ def test_a_person_approves(page: Page) -> None:
         page.keyboard.press("Enter")
         assert (
             text(page, "does")
-            == "Let users have the new version. The Raft cluster is checked first."
+            == "Shift traffic to the new version. The Raft cluster is checked first."
         )
         assert focused(page) == "Cancel"
         page.keyboard.press("Enter")
@@ -269,7 +269,7 @@ def test_an_approval_shows_the_time_left_and_links_only_to_http(page: Page, open
     opened(told, 10)
     assert text(page, "left").startswith("About 1:30 left")
     assert (asks["testUrl"] in text(page, "trial"), page.locator("#trial a").count()) == (True, 0)
-    page.get_by_label("Moment").press("End")
+    page.get_by_label("Timeline position").press("End")
     assert text(page, "approval") == ""
 
 
@@ -290,7 +290,7 @@ def test_the_keyboard_goes_from_top_to_bottom(page: Page, opened: Open) -> None:
             break
         order.append(focused(page))
         tops.append(page.evaluate(TOP_OF_ITS_PART))
-    assert order[:2] == ["Play", "Moment"]
+    assert order[:2] == ["Play", "Timeline position"]
     assert tops == sorted(tops)
 
 

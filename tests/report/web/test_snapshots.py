@@ -61,7 +61,7 @@ def test_the_path_shows_what_is_done_and_what_comes(frames: list[dict[str, Any]]
     assert (votes[0]["done"], votes[-1]["done"]) == (0, len(steps[-1]))
     assert [one["step"] for one in steps[-1]] == [one["step"] for one in steps[0]]
     assert sum(one["noReturn"] for one in steps[-1]) == 1
-    assert any(frame["says"] == "The votes move to green: promote g1" for frame in frames)
+    assert any(frame["says"] == "Moving the votes to green: promote g1" for frame in frames)
 
 
 def test_it_is_known_where_a_handover_turned_back(frames: list[dict[str, Any]]) -> None:
@@ -112,7 +112,7 @@ def test_an_old_look_does_not_bring_the_votes_back() -> None:
 
 def test_the_end_of_a_wait_tells_nothing() -> None:
     """It has the data of the look before it."""
-    assert whole(overtaken("WaitForDeployment"))[-1]["says"] == "The votes are with green"
+    assert whole(overtaken("WaitForDeployment"))[-1]["says"] == "The green tasks are the voters"
 
 
 def overtaken(state: str) -> SnapshotSeries:
@@ -173,7 +173,10 @@ def test_votes_that_wait_for_metrics_are_not_said_to_move() -> None:
     seen = {"observation": {"rollout": last, "analysis": {"waits": "waiting for data"}}}
     film = SnapshotSeries(Policy())
     film.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
-    assert film.frames[-1]["says"] == "Green has all users, and the votes wait for its metrics"
+    assert (
+        film.frames[-1]["says"]
+        == "Green has all the traffic. Checking its metrics before the handover"
+    )
 
 
 def test_a_stop_that_was_refused_is_no_rollback() -> None:
@@ -185,7 +188,7 @@ def test_a_stop_that_was_refused_is_no_rollback() -> None:
     }
     film = SnapshotSeries(Policy())
     film.take(Event(1, 0.0, EventType.LEFT, "PollRollback", refused))
-    assert film.frames[-1]["says"].startswith("The deployment cannot be stopped")
+    assert film.frames[-1]["says"].startswith("The deployment can no longer be stopped")
 
 
 def test_a_rollback_that_ecs_began_is_told() -> None:
@@ -208,9 +211,9 @@ def test_a_rollback_that_ecs_began_is_told() -> None:
 @pytest.mark.parametrize(
     ("green", "says"),
     [
-        ("outside", "Green has all users, and blue still has the votes"),
-        ("learner", "The votes move to green"),
-        ("voter", "The votes move to green"),
+        ("outside", "Green has all the traffic, but the blue tasks are still the voters"),
+        ("learner", "Moving the votes to green"),
+        ("voter", "Moving the votes to green"),
     ],
 )
 def test_votes_are_not_said_to_move_while_green_is_only_watched(green: str, says: str) -> None:

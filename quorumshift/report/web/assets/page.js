@@ -140,7 +140,7 @@ function renderTraffic({ traffic, stages }) {
     if (!weights) return ["The traffic split is unknown."];
     return ["blue", "green"].map((colour) => {
       if (!weights[colour]) return null;
-      const part = make("span", { className: colour }, `${colour} ${weights[colour]} %`);
+      const part = make("span", { className: colour }, `${colour} ${weights[colour]}%`);
       part.style.flexGrow = weights[colour];
       return part;
     });
