@@ -191,8 +191,8 @@ def check_named_alarms(
         not firing,
         "alarms",
         f"{listed(firing)} in ALARM" if firing else f"{len(names)} found, none in ALARM",
-        "resolve the cause or wait for the alarm to clear. A deployment started now would roll back "
-        "immediately",
+        "resolve the cause or wait for the alarm to clear. A deployment started now would roll "
+        "back immediately",
     )
 
 

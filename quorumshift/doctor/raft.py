@@ -221,8 +221,8 @@ def check_healthy(
     """Check that a deployment would begin."""
     verdict = assess(cluster, policy, dialect.limited_contract)
     fix = (
-        "resolve the problem above. If an election is in progress, run `quorumshift verify` to wait "
-        "for it"
+        "resolve the problem above. If an election is in progress, run `quorumshift verify` to "
+        "wait for it"
     )
     checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
 

@@ -59,5 +59,5 @@ def test_calls_that_the_raft_lacks_need_no_path(write: Any) -> None:
     raft = wired(Settings.of(load(file, more), **resources))
     assert isinstance(raft, MappedRaft)
     assert (raft.dialect.learners_at_a_time, raft._api.gaps()) == (0, ())
-    with pytest.raises(ChangeRefused, match="cannot transfer leadership"):
+    with pytest.raises(ChangeRefused, match="no request is configured"):
         raft.transfer("1", [])
