@@ -233,7 +233,11 @@ FAILURES = {
     ),
     "nobody approves": Failure("NotApproved", "was not approved", UNDONE, "", asked(approval=True)),
     "nobody approves the handover": Failure(
-        "NotApproved", "the handover was not approved within 15", UNDONE, "", asked(approval=["before-handover"])
+        "NotApproved",
+        "the handover was not approved within 15",
+        UNDONE,
+        "",
+        asked(approval=["before-handover"]),
     ),
     "it takes too long": Failure(
         "DeadlinePassed",
@@ -250,7 +254,10 @@ FAILURES = {
         "ReplacedByAnother", "superseded", "has taken over", "", a_person_deploys(20), "ecs"
     ),
     "a person changes the listener": Failure(
-        "TrafficAstray", "does not forward to any target group", "was not rolled back", "misled@100+600"
+        "TrafficAstray",
+        "does not forward to any target group",
+        "was not rolled back",
+        "misled@100+600",
     ),
     "somebody protects an old task for hours": Failure(
         "CannotRollBack", "protection on 10.0.0.2", "will run to completion", "protect@85+13000#1"

@@ -135,7 +135,9 @@ BLOCKS = {
     if one.language == "console"
 }
 INSTALLS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "install"]
-LIST = BLOCKS.pop(("docs/reference/operations.md", "Manage guards without a configuration file", "list"))
+LIST = BLOCKS.pop(
+    ("docs/reference/operations.md", "Manage guards without a configuration file", "list")
+)
 """They need a stage: tests/rehearsal/test_rolling_commands.py."""
 BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
 """Compared in tests/rehearsal/test_documented_service.py."""

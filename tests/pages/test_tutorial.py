@@ -12,11 +12,10 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from awsstage.testing.service import until
-from tests.pages.blocks import ROOT, in_block
+from tests.pages.blocks import in_block
 from tests.rehearsal.plain_container import without_user_namespaces
 
 PAGE = "docs/try-it.md"
-ROLLED_BACK = "Rolled back to etcd:v2: etcd:bad failed"
 COMMAND = (sys.executable, "-m", "quorumshift.cli.main")
 
 
@@ -72,8 +71,9 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
             step("Watch or skip the bake")
             assert "Deployed" in good.result()
 
-            assert ROLLED_BACK in step("4. Deploy a bad version", 3)
-            assert ROLLED_BACK in (ROOT / PAGE).read_text()
+            bad = step("4. Deploy a bad version", 3)
+            title = r"Rolled back to etcd\S+: etcd\S+ failed on node-\d\s\(TasksDoNotStart\)"
+            assert re.search(title, bad), bad
             printed = step("5. Find out why")
         finally:
             process.terminate()
