@@ -62,7 +62,7 @@ def observe(file, replicas):
 def test_its_line_makes_its_keys_and_defaults_known(file, monkeypatch):
     assert (load(file).raft.port, load(file).raft.options.replicas) == (4222, 2)
     monkeypatch.delitem(registry.SERVERS, "toy")
-    with pytest.raises(InvalidConfiguration, match=r"raft\.toy is not known"):
+    with pytest.raises(InvalidConfiguration, match=r"raft\.toy is not a known key"):
         load(file)
 
 
@@ -78,7 +78,7 @@ def test_it_is_observed_and_judged_with_all_its_groups(file, replicas, decision)
     ("capabilities", "reason"),
     [
         ({}, "toy does not support member removal"),
-        ({"removal": True, "learners_at_a_time": 1}, "toy cannot move leadership"),
+        ({"removal": True, "learners_at_a_time": 1}, "toy cannot transfer leadership"),
         ({"removal": True, "automatic_promotion": True}, "toy promotes new nodes automatically"),
     ],
 )

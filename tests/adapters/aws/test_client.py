@@ -171,7 +171,7 @@ def test_a_command_prints_one_line() -> None:
 def test_an_answer_without_what_is_read_from_it_is_transient() -> None:
     with serving(lambda *_: Reply(b"{}")) as url:
         answer = client("codedeploy", url).get_deployment(deploymentId="d-1")
-    with pytest.raises(Transient, match="answer to get_deployment has no deploymentInfo"):
+    with pytest.raises(Transient, match="response to get_deployment is missing deploymentInfo"):
         answer["deploymentInfo"]
 
 

@@ -38,7 +38,7 @@ def test_a_project_of_another_repository_is_not_built() -> None:
         ours.start(Source("x/y", "0a1b2c3"), "mark")
     with pytest.raises(InvalidRequest, match="no build project"):
         CodeBuilds(Client(lambda: api), "", "r").start(SOURCE, "mark")
-    with pytest.raises(BuildFailed, match="no build project sample-build"):
+    with pytest.raises(BuildFailed, match="project sample-build was not found"):
         builds(batch_get_projects={"projects": []})[0].start(SOURCE, "mark")
     with pytest.raises(BuildFailed, match="AccountLimitExceededException"):
         builds(start_build=refusal("AccountLimitExceededException"))[0].start(SOURCE, "mark")
@@ -132,9 +132,9 @@ def test_the_build_that_an_execution_left_is_stopped_and_no_other() -> None:
 def test_an_answer_without_its_list_is_no_answer() -> None:
     """A proxy's page of JSON said that there was no such project, and no such build."""
     ours, _ = builds(batch_get_projects={}, batch_get_builds={})
-    with pytest.raises(Transient, match="has no projects"):
+    with pytest.raises(Transient, match="is missing projects"):
         ours.start(SOURCE, "mark")
-    with pytest.raises(Transient, match="has no builds"):
+    with pytest.raises(Transient, match="is missing builds"):
         ours.describe("b")
 
 

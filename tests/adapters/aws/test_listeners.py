@@ -62,7 +62,7 @@ def test_where_users_are_led_is_read_with_weights_and_healthy_targets() -> None:
     )
     assert api.asked("describe_listeners") == [{"ListenerArns": ["arn:production"]}]
     api.answers["describe_listeners"] = {"Listeners": []}
-    with pytest.raises(MissingResource, match="there is no arn:production"):
+    with pytest.raises(MissingResource, match="arn:production was not found"):
         ours.leads_to()
 
 

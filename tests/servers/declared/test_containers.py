@@ -49,7 +49,7 @@ def test_a_task_from_before_the_containers_is_as_healthy_as_ecs_says(healthy):
 
 def test_a_task_from_before_the_containers_is_spared_on_the_word_of_those_that_have_them():
     assert reports(old())["old"].needed == reports(old(), new("ready", "spare"))["old"].needed == ""
-    assert "spare healthy on new" in reports(old(), new("ready"))["old"].needed
+    assert "spare container as healthy on new" in reports(old(), new("ready"))["old"].needed
 
 
 def test_a_node_leads_only_if_that_container_is_healthy():
@@ -92,7 +92,10 @@ def test_no_plain_secret_is_printed(file):
         )
     account.init(file, ALL)
     _, page = printed(account, file)
-    assert ("hunter2" in page, "password as REDISCLI_AUTH" in page) == (False, True)
+    assert ("hunter2" in page, "password to each container as REDISCLI_AUTH" in page) == (
+        False,
+        True,
+    )
 
 
 def test_on_a_bridge_a_container_gets_a_link_and_memory_of_its_own(file):

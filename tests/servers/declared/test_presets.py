@@ -131,7 +131,7 @@ def test_one_service_may_have_any_size_and_one_task_more_at_most(file, count, le
 
 def test_more_than_thirty_nodes_are_refused_by_name(file):
     code, said = one_service(31, "rqlite/rqlite:8.30.0").init(file, "main/db")
-    assert (code, "db: 31 nodes" in said, file.exists()) == (2, True, False)
+    assert (code, "db: found 31 nodes" in said, file.exists()) == (2, True, False)
 
 
 @pytest.mark.parametrize("volume", [True, False])
@@ -163,7 +163,7 @@ def test_the_port_of_the_peers_does_not_pass_for_the_one_that_is_asked(file):
     file.write_text(file.read_text().replace("port = 9000", "port = 8080"))
     assert failed(account.doctor(file)) == {}
     account.app_of("db")["portMappings"] = []
-    assert "WARNING: no container maps 8080" in account.doctor(file)["Raft/server"]["seen"]
+    assert "WARNING: no container maps port 8080" in account.doctor(file)["Raft/server"]["seen"]
 
 
 def test_a_node_needs_a_volume_unless_the_file_says_otherwise(file):

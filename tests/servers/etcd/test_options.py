@@ -30,7 +30,9 @@ def test_a_port_that_speaks_only_grpc_is_told_from_a_broken_one(
 
     with contextlib.closing(EtcdBench(tmp_path, size=0)) as bench, listening(bench.spare(0), talk):
         view = bench.control.observe([bench.spare(0)])
-    assert ("--listen-client-http-urls. Set raft.grpc" in " ".join(view.unsupported)) is named
+    assert (
+        "--listen-client-http-urls is set. Set raft.grpc" in " ".join(view.unsupported)
+    ) is named
 
 
 @pytest.mark.slow

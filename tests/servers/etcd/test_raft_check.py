@@ -89,4 +89,5 @@ def test_a_read_replica_needs_room_as_in_a_deployment(
 @pytest.mark.parametrize("options", ["--max-learners 2", "--dialect etcd --max-learners 0"])
 def test_max_learners_is_a_number_of_etcd(options: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["raft", "check", "127.0.0.1", *options.split()]) == 2
-    assert "--max-learners must be at least 1" in capsys.readouterr().err
+    why = "requires --dialect etcd" if options == "--max-learners 2" else "must be at least 1"
+    assert f"--max-learners {why}" in capsys.readouterr().err

@@ -21,8 +21,12 @@ LEARNS = "etcdserver: rpc not supported for learner"
         pytest.param(412, BEHIND, Transient, "catching up", id="seen: 3.4.23"),
         pytest.param(400, BEHIND, Transient, "catching up", id="seen: 3.5.1, 3.6.14, 3.7.1"),
         pytest.param(500, UNSTARTED, Transient, "never started", id="seen: 3.5.1"),
-        pytest.param(400, "Peer URLs already exists", ChangeRefused, "listed", id="seen: 3.6.14"),
-        pytest.param(400, "member ID already exist", ChangeRefused, "listed", id="seen: 3.7.1"),
+        pytest.param(
+            400, "Peer URLs already exists", ChangeRefused, "already registered", id="seen: 3.6.14"
+        ),
+        pytest.param(
+            400, "member ID already exist", ChangeRefused, "already registered", id="seen: 3.7.1"
+        ),
     ],
 )
 def test_the_text_tells_no_from_not_yet(

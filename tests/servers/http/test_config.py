@@ -32,7 +32,7 @@ def test_every_key_is_needed(key: str) -> None:
     less = api(**{key: ""})
     if key in ONLY_TO_HAND_OVER:
         assert list(less.mistakes()) == []
-        assert [gap.partition(":")[0] for gap in less.gaps()] == [f"no `{key}`"]
+        assert [gap.partition(",")[0] for gap in less.gaps()] == [f"without `{key}`"]
     else:
         assert [(name, said[:10]) for name, said in less.mistakes()] == [(key, "is missing")]
 
@@ -54,8 +54,8 @@ def test_all_but_the_cluster_must_be_of_one_answer() -> None:
         ("remove", "GET /remove/{id}", "must be a request, such as 'POST"),
         ("remove", "DELETE /peer/{name}", "must be a request, such as 'POST"),
         ("transfer", "POST /step-down", "must identify the node"),
-        ("admit", 'POST /join {"at": {address}}', "body that is not valid JSON"),
-        ("never", "200", "must be HTTP statuses"),
+        ("admit", 'POST /join {"at": {address}}', "has a request body that is not valid JSON"),
+        ("never", "200", "must be HTTP status codes"),
     ],
 )
 def test_mistakes(key: str, text: str, said: str) -> None:
@@ -67,7 +67,7 @@ def test_mistakes(key: str, text: str, said: str) -> None:
 def test_pointers_are_those_of_rfc_6901() -> None:
     assert api(id="/x#/a~1b/1/~01").pick("id", {"a/b": [0, {"~1": 7}]}) == 7
     for answer in ({"raft": {}}, {"raft": "term"}, {"raft": []}):
-        with pytest.raises(ValueError, match=r"http.term is '#/raft/term', and .* has no 'term'"):
+        with pytest.raises(ValueError, match=r"has no 'term' field .*http.term is '#/raft/term'"):
             api().pick("term", answer)
 
 

@@ -132,7 +132,7 @@ def test_nodes_without_a_leader_are_noticed(
         nodes.says[address]["/v1/agent/self"]["Stats"]["consul"]["leader_addr"] = ""
     said = checked(nodes, "consul", capsys)["leader"]
     assert said.startswith("ng ")
-    assert said.endswith("no nodes")
+    assert said.endswith("nobody as the leader")
 
 
 def test_the_table_of_another_api_names_the_path(

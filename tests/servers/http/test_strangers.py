@@ -150,7 +150,7 @@ def test_no_is_no_whatever_the_body(start: Start) -> None:
 @pytest.mark.parametrize(
     ("groups", "role", "decision", "said"),
     [
-        (1, "voter", Decision.PROCEED, "3 of 3 voters healthy"),
+        (1, "voter", Decision.PROCEED, "3 of 3 voters are healthy"),
         (2, "voter", Decision.ABORT, "Found multiple Raft groups on {last}. "),
         (1, "witness", Decision.ABORT, "{last} is a witness (a voter that stores no data)"),
     ],

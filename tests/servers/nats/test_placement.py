@@ -42,7 +42,7 @@ def cluster(held, **changes):
         ([replace(LOG, tags=("ssd",))], {}, "placement tags ssd"),
         ([replace(ORDERS, tags=("!hdd",))], {"d": {"tags": {"hdd"}}}, "placement tags !hdd"),
         ([ORDERS], {**ZONES, "d": ZONES["a"]}, ""),
-        ([ORDERS], {**ZONES, "d": ZONES["b"]}, "start in az:a"),
+        ([ORDERS], {**ZONES, "d": ZONES["b"]}, "start the new task in az:a"),
         ([ORDERS], {**ZONES, "d": {}}, "unique_tag"),
         ([BIG], {"d": {}}, ""),
         ([BIG, replace(BIG, stream="more")], {"d": {}}, "d has only 400 free"),

@@ -137,7 +137,7 @@ STRANGERS: dict[str, tuple[Talk, str]] = {
     "half": (http2(GRPC, frame(b"\x22", length=9), OK), "port 2379 ("),
     "no-end": (http2(GRPC, frame(b""), end=False), "timed out after 0.2 s"),
     "no-trailers": (http2(GRPC, frame(b"")), "has no gRPC status"),
-    "compressed": (http2(GRPC, frame(b"x", compressed=1), OK), "compresses"),
+    "compressed": (http2(GRPC, frame(b"x", compressed=1), OK), "is compressing"),
     "no-protobuf": (http2(GRPC, frame(b"\xff\xff\xff"), OK), "parsing message"),
     "no-utf8": (http2(GRPC, frame(b"\x12\x01\xff"), OK), "parsing message"),
     "odd-text": (

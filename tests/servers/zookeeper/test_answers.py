@@ -16,9 +16,14 @@ LEADER = SRVR.format("3.9.4", "leader")
 @pytest.mark.parametrize(
     ("srvr", "session", "unknown", "unsupported"),
     [
-        (SRVR.format("3.4.14", "leader"), b"", "", "runs ZooKeeper 3.4; 3.5 and later"),
+        (
+            SRVR.format("3.4.14", "leader"),
+            b"",
+            "",
+            "runs ZooKeeper 3.4, but quorumshift supports 3.5 and later",
+        ),
         (SRVR.format("4.0.0", "leader"), b"", "", "runs ZooKeeper 4.0"),
-        (SRVR.format("3.9.4", "witness"), b"", "", "could not parse"),
+        (SRVR.format("3.9.4", "witness"), b"", "", "unexpected response to srvr"),
         ("HTTP/1.1 400 Bad Request\r\n\r\n", b"", "", "raft.port"),
         ("This ZooKeeper instance is not currently serving requests", b"", "has no leader", ""),
         (SRVR.format("3.9.4", "read-only"), b"", "has no leader", ""),

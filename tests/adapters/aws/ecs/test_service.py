@@ -387,7 +387,9 @@ def test_the_load_balancer_keeps_talking_to_the_proxy() -> None:
 
 
 def test_what_must_exist_is_named() -> None:
-    with pytest.raises(MissingResource, match="no active service sample in the cluster c"):
+    with pytest.raises(
+        MissingResource, match="no active service named sample was found in ECS cluster c"
+    ):
         service([], status="INACTIVE")[0].roster(None)
     with pytest.raises(MissingResource, match="service sample has no tasks serving"):
         service([], sets=[])[0].live()

@@ -153,7 +153,7 @@ def test_what_is_not_there_is_an_invalid_request(client: Any) -> None:
 def test_a_container_that_is_not_there_is_named(client: Any) -> None:
     ecs = client("ecs")
     live = register(ecs)
-    with pytest.raises(MissingResource, match=r"no container web, only app, sidecar"):
+    with pytest.raises(MissingResource, match=r"no container named web \(found: app, sidecar\)"):
         EcsTaskDefinitions(ecs, FAMILY, "web", lambda: live, tuple).with_image(IMAGE)
 
 

@@ -50,7 +50,7 @@ def test_an_address_and_what_agrees_with_it(ip: str, grpc: str | None) -> None:
         (row(7, "node-7"), "Fix or delete the row"),
         (row(7, "10.0.1.5", port=50061), "has grpc_port 50061, but raft.port is 50051"),
         (row(7, "10.0.1.5", port=None), "has grpc_port None"),
-        (row(7, "10.0.1.5", "10.0.1.6:50051"), "the grpc_address '10.0.1.6:50051', which is"),
+        (row(7, "10.0.1.5", "10.0.1.6:50051"), "not match its grpc_address '10.0.1.6:50051'"),
         (row(7, "10.0.1.5", "http://10.0.1.6:50051"), "Restart the node"),
         (row(7, "10.0.1.5", "10.0.1.5:50052"), "not match its grpc_address '10.0.1.5:50052'"),
         (row(7, "10.0.1.5", "node:50052"), "not match its grpc_address 'node:50052'"),
