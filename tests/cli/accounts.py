@@ -266,7 +266,7 @@ TRAITS: dict[str, dict[str, Trait]] = {
         "redirects pass": Trait(lambda a: a.health.update(Matcher={"HttpCode": "200-399"}), says="200-399"),
         "only 401 passes": Trait(lambda a: a.health.update(Matcher={"HttpCode": "401"}), says="401", fails="health check of a|health check of b"),
         "by HTTPS": Trait(lambda a: a.health.update(HealthCheckProtocol="HTTPS"), says="HTTPS", fails="health check of a|health check of b"),
-        "of HTTP/2": Trait(lambda a: a.health.update(ProtocolVersion="HTTP2"), says="HTTP2", fails="protocol version"),
+        "of HTTP/2": Trait(lambda a: a.health.update(ProtocolVersion="HTTP2"), says="HTTP/2", fails="protocol version"),
     },
     "listeners": {
         "a second one": Trait(lambda a: a.listen(8443, BLUE), says="port 8443", fails="listener on port 8443"),
@@ -289,7 +289,7 @@ TRAITS: dict[str, dict[str, Trait]] = {
         "a canary": Trait(lambda a: a.group.update(deploymentConfigName="CodeDeployDefault.ECSCanary10Percent15Minutes"), {"deployment.config": "CodeDeployDefault.ECSCanary10Percent15Minutes"}, only=CODEDEPLOY),
         "the team's own": Trait(lambda a: a.group.update(deploymentConfigName="slow@2"), {"deployment.config": "slow@2"}, only=CODEDEPLOY),
         "by hand": Trait(lambda a: a.group["blueGreenDeploymentConfiguration"].update(deploymentReadyOption=MANUAL), says="continue-deployment", only=CODEDEPLOY),
-        "hooks": Trait(lambda a: a.group.update(targetRevision={"appSpecContent": APPSPEC}), says="smoke-test at AfterInstall", only=CODEDEPLOY),
+        "hooks": Trait(lambda a: a.group.update(targetRevision={"appSpecContent": APPSPEC}), says="AfterInstall hook smoke-test", only=CODEDEPLOY),
         "hooks in S3": Trait(lambda a: a.group.update(targetRevision={"revisionType": "S3"}), says="in S3", only=CODEDEPLOY),
         "a canary of ECS": Trait(canary(5.0), {"deployment.config": "canary:5%/300m"}, only=ECS),
         "half a percent": Trait(canary(0.5), {"deployment.config": "canary:1%/300m"}, "0.5%", only=ECS),

@@ -120,15 +120,18 @@ def test_doctor_finds_the_group_that_a_file_would_create_again(also, tmp_path):
     assert 'adopt.deployment_group = true, names.application = "shop"' in fix
 
 
-def test_a_healthy_doctor_prints_one_line_for_each_group(tmp_path):
+def test_a_healthy_doctor_prints_one_entry_for_each_group_that_applies(tmp_path):
     account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
     run(account, file, "init", "--from-service", "main/ledger")
     groups = json.loads(run(account, file, "doctor", "--output", "json")[1])["groups"]
     code, page, _ = run(account, file, "doctor")
-    *lines, _ = page.splitlines()
+    *lines, deferred, inapplicable, _ = page.replace("\n     ", " ").splitlines()
+    assert "checks deferred" in deferred
+    assert "checks not applicable" in inapplicable
+    omitted = ("build", "secrets", "database", "Raft", "schedule")
     assert (code, [line[5:].partition(":")[0] for line in lines]) == (
         0,
-        [g["name"] for g in groups],
+        [g["name"] for g in groups if g["name"] not in omitted],
     )
     assert "missing IAM permission" in lines[1]
     assert "  OK   controller: CODE_DEPLOY" in run(account, file, "doctor", "--all")[1]

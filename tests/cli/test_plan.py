@@ -267,7 +267,7 @@ def refused(spoken: tuple[int, str, str], *says: str) -> None:
 
 def test_no_region_no_credentials_no_profile(capsys: pytest.CaptureFixture[str]) -> None:
     refused(run(capsys), "no AWS region is set; pass --region")
-    refused(run(capsys, "--region", "eu-west-1"), "no AWS credentials were found")
+    refused(run(capsys, "--region", "eu-west-1"), "no AWS credentials found")
     refused(run(capsys, "--profile", "nobody"), "nobody")
     refused(run(capsys, "--region", "not a region"), "not a region")
 
