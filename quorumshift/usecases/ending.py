@@ -76,7 +76,9 @@ class TrafficMeter:
 
 
 def _sentence(text: str) -> str:
-    return f"{text[:1].upper()}{text[1:]}" if text.startswith("nobody") else text
+    return (
+        f"{text[:1].upper()}{text[1:]}" if text.startswith(("no traffic ", "traffic is ")) else text
+    )
 
 
 T = TypeVar("T")

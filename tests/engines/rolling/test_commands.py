@@ -140,7 +140,7 @@ def test_stop_rolls_back_whoever_has_started_it(cluster, shape, ours):
         at.somebody_deploys()  # with one service, its execution has no deployment yet
         at.until(lambda: not at.world.faults_left())
     said = at.run(3, "stop --initiator ada --reason typo")
-    assert "Rolled back (StoppedByRequest)" in said
+    assert re.search(r"Rolled back to \S+ \S+ did not finish deploying \(StoppedByRequest\)", said)
     assert "stopped by ada" in at.message("rolled back")
     assert "one node at a time" in at.message("rolling back")
     assert at.revisions() == OLD
@@ -219,11 +219,11 @@ def test_approvals_hold_before_and_after_the_first_node(cluster, shape):
     said = at.run(0, f"{DEPLOY} {both} --wait-until approval")
     assert "required before the first node is replaced" in said
     assert "waiting for `quorumshift approve` or" in at.run(0, "status")
-    assert "the first node is replaced next" in at.run(0, "approve")
+    assert "next, the first node is replaced" in at.run(0, "approve")
     at.run(0, "watch --wait-until handover-approval")
     assert "the other nodes are replaced" in at.message("waits for your approval")
     at.run(0, "reject --comment slow")
-    assert "Rolled back (Rejected)" in at.run(3, "watch")
+    assert re.search(r"Rolled back to [^()]+ \(Rejected\)", at.run(3, "watch"))
     assert at.revisions() == OLD
 
 
@@ -247,7 +247,7 @@ def test_a_rollback_that_ignores_alarms_still_waits_for_the_approval_that_it_ask
     at = cluster("double")
     at.run(0, DEPLOY)
     said = at.run(0, "rollback --yes --ignore-alarms --approval --wait-until approval")
-    assert "approval: reached" in said
+    assert "Reached approval" in said
 
 
 @pytest.mark.parametrize("shape", ["static", "each"])

@@ -43,7 +43,7 @@ def percentages(settings, tasks, low, high, **more):
     [
         (MANAGED, 3, 100, 200, ""),
         (MANAGED, 3, 100, 134, ""),
-        (MANAGED, 3, 100, 133, "never ends .* to 100 and maximumPercent to 134"),
+        (MANAGED, 3, 100, 133, "never finish .* to 100 and maximumPercent to 134"),
         (MANAGED, 3, 66, 100, ""),
         (MANAGED, 3, 67, 100, "3 to 3 tasks; ECS cannot start or stop"),
         (SELF_VOTING, 3, 100, 166, ""),
@@ -57,8 +57,8 @@ def percentages(settings, tasks, low, high, **more):
         (replace(MANAGED, services=NODES), 1, 100, 200, ""),
         (replace(SELF_VOTING, services=NODES), 1, 100, 200, "to 0 and maximumPercent to 100"),
         (STATIC, 1, 0, 199, ""),
-        (STATIC, 1, 0, 200, "with the same member ID .* to 0 and maximumPercent to 100;"),
-        (STATIC, 1, 1, 100, "never ends .* to 0 and maximumPercent to 100;"),
+        (STATIC, 1, 0, 200, "with the same member ID .* to 0 and maximumPercent to 100 [(]"),
+        (STATIC, 1, 1, 100, "never finish .* to 0 and maximumPercent to 100 [(]"),
     ],
 )
 def test_percentages_are_rounded_as_ecs_does(settings, tasks, low, high, says):

@@ -117,7 +117,7 @@ def test_a_retirement_replaces_each_node_once_although_its_notice_comes_again(cl
     at.wait(HOUR / 2)
     assert (len(stopped(at)), at.revisions()) == (3, OLD)
     assert {one.ended.at for one in executions(at)} == {"Deployed"}
-    why = "from 2027-01-22 08:00 UTC."
+    why = "as early as 2027-01-22 08:00 UTC."
     assert why in at.message("deployed")
     assert why in at.run(0, "history")
     at.run(0, f"report -o {at.folder / 'page.html'}")
@@ -161,7 +161,7 @@ def test_a_notice_that_names_tasks_of_a_service_concerns_no_other(cluster):
     notice = retirement(named, at.world.hub.now + WEEK, affectedEntities=entities)
     at.world.functions.send("Reconcile", notice)
     at.wait(60)
-    assert "AWS retires 0a0a0a, and may stop it" in at.message(WAITS)
+    assert "AWS is retiring 0a0a0a, and may stop it" in at.message(WAITS)
 
 
 def test_an_approval_is_awaited_until_two_days_before_the_date(cluster):
@@ -171,7 +171,9 @@ def test_an_approval_is_awaited_until_two_days_before_the_date(cluster):
     at.wait(HOUR - 60)
     assert (executions(at), subjects(at)) == ([], [WAITS])
     assert "replacement starts automatically at 2027-01-15 09:00 UTC" in at.message(WAITS)
-    assert "may stop them from 2027-01-17 09:00 UTC. approval:" in at.run(0, "status")
+    shown = at.run(0, "status")
+    assert "may stop them as early as 2027-01-17 09:00 UTC." in shown
+    assert "(rule: approval)" in shown
     assert [one["due"] for one in at.json(0, "status")["due"]["nodes"]] == ["retiring"] * 3
     until_replaced(at, first)
 
@@ -286,4 +288,4 @@ def test_doctor_fails_a_deadline_that_the_cluster_cannot_meet(hours, rule, state
     voter = DueVoter("10.0.0.1", "task", "etcd", Due.RETIRING, now + hours * HOUR)
     account.streams["due"] = [json.dumps(to_json(DuePlan(now, (voter,), rule, "Why.")))]
     found = account.doctor(file)["deployment/due nodes"]
-    assert (found["state"], "AWS retires 10.0.0.1" in json.dumps(found)) == (state, True)
+    assert (found["state"], "AWS is retiring 10.0.0.1" in json.dumps(found)) == (state, True)

@@ -140,7 +140,8 @@ def test_every_view_blames_the_node_that_has_crashed(tmp_path):
         _, subject, message = at.world.aws.messages[-1]
         assert subject == "shop: rolled back: node-2 failed (VoterCrashed)"
         happened, serves, then, *_ = message.splitlines()
-        assert happened.startswith("Rolled back (VoterCrashed): a new task of node-2 stopped")
+        assert re.match(r"Rolled back to .+ failed on node-2 \(VoterCrashed\)", happened)
+        assert "Cause: a new task in node-2 stopped" in happened
         assert serves.startswith("The cluster is available.")
         assert re.match(r"Next: .*`quorumshift report --guard shop --region us-east-1`", then)
         assert "ECS cluster: sample-cluster" in message
@@ -152,7 +153,7 @@ def test_every_view_blames_the_node_that_has_crashed(tmp_path):
 def test_the_timeline_calls_no_node_by_its_address(shape, faults, code, tmp_path):
     with terminal(shape, tmp_path, faults) as at:
         watched = at.run(code, f"deploy --image sha256:{'a' * 64} --yes")
-        assert len(re.findall(r"voters are healthy \(leader", watched)) >= 2
+        assert len(re.findall(r"voters are healthy \((?:one )?leader", watched)) >= 2
         assert re.findall(r".{40}(?<!arn:)\b10\.\d+\.\d+\.\d+", watched) == []
 
 

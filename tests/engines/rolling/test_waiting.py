@@ -32,8 +32,8 @@ def applying(at, monkeypatch, *, deploys=True, lasts=10, code=0):
     [
         ("static,unbaked", "", 0, 0, "Deployed"),
         ("double,unbaked,deaf", "", 0, 0, "Deployed"),
-        ("double", "bad:voter@0+8", 0, 3, "Rolled back (VoterCrashed)"),
-        ("double", "bad:voter@0+8", 600, 3, "Rolled back (VoterCrashed)"),
+        ("double", "bad:voter@0+8", 0, 3, r"Rolled back to [^()]+ \(VoterCrashed\)"),
+        ("double", "bad:voter@0+8", 600, 3, r"Rolled back to [^()]+ \(VoterCrashed\)"),
         ("double,hold", "bad:voter@0+8", 0, 1, "Held"),
     ],
 )
@@ -41,7 +41,7 @@ def test_it_ends_as_the_deployment_does(shape, faults, lasts, code, said, tmp_pa
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     with terminal(shape, tmp_path, faults) as at:
         applying(at, monkeypatch, lasts=lasts)
-        assert said in at.run(code, "wait apply")
+        assert re.search(said, at.run(code, "wait apply"))
         assert set(at.revisions()) == {"12"} or code
 
 
@@ -67,7 +67,7 @@ def test_an_earlier_rollback_does_not_count_if_nothing_is_deployed(tmp_path, mon
     ("shape", "faults", "code", "verdict"),
     [
         ("static,unbaked", "", 1, "Deployed execution follow-"),
-        ("double", "bad:voter@0+8", 3, "Rolled back (VoterCrashed)"),
+        ("double", "bad:voter@0+8", 3, r"Rolled back to [^()]+ \(VoterCrashed\)"),
     ],
 )
 def test_a_tool_that_fails_still_gets_its_verdict(
@@ -77,7 +77,7 @@ def test_a_tool_that_fails_still_gets_its_verdict(
     with terminal(shape, tmp_path, faults) as at:
         applying(at, monkeypatch, lasts=3, code=255)
         said = at.run(code, "wait apply")
-    assert verdict in said
+    assert re.search(verdict, said)
     assert "quorumshift wait: apply exited with code 255" in said
 
 
