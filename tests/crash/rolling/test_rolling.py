@@ -356,7 +356,10 @@ def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expect
     ("faults", "cause"),
     [
         ("stop:deployment@12", "service sample was rolled back"),
-        ("bad:crashes@0 breaker@0 outage:lambda@11.5+200", "stopped (latest reason: Essential"),
+        (
+            "bad:crashes@0 breaker@0 outage:lambda@11.5+200",
+            "stopped (most recent reason: Essential",
+        ),
     ],
 )
 def test_a_rollback_by_ecs_before_the_first_poll_is_reported_at_once_with_its_cause(faults, cause):
