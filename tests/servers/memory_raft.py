@@ -53,7 +53,9 @@ class MemoryRaft:
         reports = {address: self._report(one, leads=leads) for address, one in up.items()}
         tell = [one for one in up.values() if one in cluster.voters() and one.up]
         if not tell:
-            return RaftView((), Membership.UNKNOWN, reports, ("No voter told the member list.",))
+            return RaftView(
+                (), Membership.UNKNOWN, reports, ("No voter returned the member list.",)
+            )
         if leads:
             return RaftView(self._list(cluster.config()), Membership.CONFIRMED, reports)
         freshest = max(tell, key=lambda one: (one.term, one.applied))
