@@ -250,7 +250,7 @@ def test_a_rollback_restores_all_but_the_rejected_setting(
         assert {world.service.security_groups[task.set] for task in world.service.tasks} == {
             FIRST_GROUP
         }
-        assert "left as is: volumeConfigurations of node-" in at.message(subject)
+        assert "left as is: volumeConfigurations in node-" in at.message(subject)
 
 
 # Retirements

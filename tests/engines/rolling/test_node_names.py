@@ -81,14 +81,14 @@ def test_a_number_from_blue_green_needs_the_operator_to_confirm_the_node(tmp_pat
         monkeypatch.setattr("tests.engines.rolling.terminal._Stream.isatty", lambda _: True)
         monkeypatch.setattr("quorumshift.cli.commands.replace.confirmed", asked.append)
         assert "currently refers to 10.0.0.2" in at.run(4, "replace b2")
-        assert asked == ["replace the node of node-2? [y/N] "]
+        assert asked == ["Replace the node in service node-2? [y/N] "]
 
 
 def test_a_service_with_the_id_of_a_task_is_a_name_only_if_the_task_is_its_own(tmp_path):
     with terminal("static", tmp_path) as at:
         task = at.json(0, "status")["nodes"][1]["task"].rpartition("/")[2]
         assert f"node 'node-1/{task}' not found" in at.run(2, f"replace node-1/{task} --yes")
-        assert "The service node-2 has a new task" in at.run(0, f"replace node-2/{task} --yes")
+        assert "Service node-2 now runs a new task" in at.run(0, f"replace node-2/{task} --yes")
 
 
 def test_twins_and_nodes_without_a_task_are_told_apart():

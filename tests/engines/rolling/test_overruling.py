@@ -126,7 +126,7 @@ def test_a_tag_is_enough_as_the_manual_says(cluster):
     tags[TAG] = f"until:{cluster.world.hub.now + 3600:.0f} tasks:all"
     cluster.wait(700)
     assert locked(cluster) == ["node-1", "node-3"]
-    assert "Somebody has unlocked node-2" in cluster.message("nodes are unlocked")
+    assert "Someone unlocked node-2" in cluster.message("nodes are unlocked")
     tags[TAG] = ENDED
     cluster.wait(700)
     assert len(locked(cluster)) == 3
@@ -149,7 +149,7 @@ def test_with_one_service_a_node_is_a_task_and_its_data_may_be_lost(tmp_path):
     [
         ("unlock --yes", "specify either the nodes to unlock or --all"),
         ("unlock node-1 --all --yes", "specify either the nodes to unlock or --all"),
-        ("unlock node-9 --yes", "some of: node-1, node-2, node-3"),
+        ("unlock node-9 --yes", "choose from: node-1, node-2, node-3"),
         ("unlock --all --for 49h --yes", "cannot exceed 48h"),
         ("unlock --all", "add --yes"),
     ],
