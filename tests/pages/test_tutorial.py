@@ -72,7 +72,7 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
             assert "Deployed" in good.result()
 
             bad = step("4. Deploy a bad version", 3)
-            title = r"Rolled back to etcd\S+: etcd\S+ failed on node-\d\s\(TasksDoNotStart\)"
+            title = r"Rolled back to etcd\S+: etcd:bad failed on node-\d\s\(TasksDoNotStart\)"
             assert re.search(title, bad), bad
             printed = step("5. Find out why")
         finally:

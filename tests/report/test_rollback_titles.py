@@ -62,6 +62,23 @@ def test_the_title_names_what_changed(tried, expected):
     assert title_of(tried) == f"Rolled back to {expected} failed on node-2"
 
 
+@pytest.mark.parametrize(
+    ("requested", "resolved", "expected"),
+    [
+        ("bad", NEW, "etcd:bad"),
+        ("quay.io:443/etcd:bad", NEW, "etcd:bad"),
+        ("v2", NEW, f"etcd@{NEW[:19]}"),  # the tag would also name the old image
+        (NEW, NEW, f"etcd@{NEW[:19]}"),
+        ("bad", OLD, f"etcd@{NEW[:19]}"),
+    ],
+)
+def test_a_pinned_image_is_named_by_the_requested_tag(requested, resolved, expected):
+    request = {"image": requested, "deploymentConfig": ""}
+    revision = {"image": f"quay.io/etcd@{resolved}"}
+    title = title_of(version(f"etcd@{NEW}", NEW), request=request, revision=revision)
+    assert title == f"Rolled back to etcd:v2: {expected} failed on node-2"
+
+
 def test_an_image_is_not_blamed_for_a_manual_stop():
     assert title_of(BAD, observation={}).endswith(": etcd:bad did not finish deploying")
 
@@ -88,7 +105,7 @@ def test_old_or_unreadable_data_gets_a_title_without_images(stored):
 
 def test_a_blue_green_rollback_names_both_revisions_and_the_new_image():
     summary = as_text(replayed("rolled-back").record)
-    assert re.match(r"Rolled back to revision \S+:1: revision \S+:2 \(\S+@sha256:\w{12}\)", summary)
+    assert re.match(r"Rolled back to revision \S+:1: revision \S+:2 \(sample:v2\)", summary)
     assert summary.count("sha256:") == 1
 
 

@@ -67,7 +67,7 @@ def test_a_stopped_deployment_says_where_it_was_and_how_it_was_rolled_back() -> 
     assert "stage       AfterAllowTraffic failed: The deployment was stopped by a user." in text
     assert "ERROR       StoppedByRequest: somebody stopped the rollout (after " in text
     assert told.page.startswith("Rolled back to revision sample:4: revision sample:5 ")
-    assert " (StoppedByRequest)\n  execution " in told.page
+    assert "(StoppedByRequest)\n  execution " in told.page
     assert "serves all traffic: 3 healthy targets" in told.page
     assert "started by octocat" in told.page
     assert all(len(one) <= 100 or "sha256" in one for one in told.page.splitlines())

@@ -10,6 +10,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.text import and_list
 
 _DIGEST = re.compile(r"(sha256:[0-9a-f]{12})[0-9a-f]*")
+_TAGGED = re.compile(r"(?!sha256:)(?:[^@]*:)?([\w.-]+)")
 _RUNNING_DIGEST = re.compile(r" at sha256:[0-9a-f]{12}\b")
 
 
@@ -39,7 +40,16 @@ def revisions_of(state: DeployState) -> VersionNames:
     new = "a redeployment" if new == old else new
     if revision.serves and revision.serves not in revision.image:
         old += f" ({short_image(revision.serves)})"
-    return VersionNames(old, f"{new} ({short_image(revision.image)})" if revision.image else new)
+    return VersionNames(old, f"{new} ({requested_image(state)})" if revision.image else new)
+
+
+def requested_image(state: DeployState) -> str:
+    """Name the new image by the tag in the request, if any. Its revision only has the digest."""
+    image = short_image(state.revision.image)
+    requested = str(table(state.data, "request").get("image") or "")
+    if tag := _TAGGED.fullmatch(requested):
+        return f"{re.split('[:@]', image)[0]}:{tag[1]}"
+    return image
 
 
 def short_image(image: str) -> str:

@@ -5,7 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.rollback import VersionNames, revisions_of, short_image
+from quorumshift.domain.messages.rollback import (
+    VersionNames,
+    requested_image,
+    revisions_of,
+    short_image,
+)
 from quorumshift.domain.text import and_list
 from quorumshift.guard.model.carried import last_cache
 from quorumshift.guard.model.versions import Image, Version, differ
@@ -25,6 +30,8 @@ def version_names(state: DeployState) -> VersionNames:
     changes = (_changed_image(record.good(name), new) for name, new in record.tried.items())
     if pairs := [pair for pair in changes if pair]:
         old, new = map(_listed, zip(*pairs, strict=True))
+        if new == short_image(state.revision.image) and requested_image(state) != old:
+            new = requested_image(state)
     else:
         images = (image for version in record.versions.values() for image in version.images[:1])
         old = _listed(short_image(image.name) for image in images)
