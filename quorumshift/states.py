@@ -337,13 +337,13 @@ DEPLOY = (
     State(
         "Deployed",
         StateType.SUCCEED,
-        "The new revision is serving traffic, and its tasks are the voters.",
+        "The new revision is running, and its tasks are the voters.",
         _END,
     ),
     State(
         ROLLED_BACK,
         StateType.FAIL,
-        "The old revision is serving traffic again. See the cause for details and next steps.",
+        "The old revision is running again. See the cause for details and next steps.",
         _END,
     ),
     State(

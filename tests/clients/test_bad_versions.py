@@ -53,8 +53,7 @@ def deploy(team, tag, *percentages):
     assert (code == 0) == ("deployed" in last.text), (code, last.text)
     runs = {task.task_definition["taskDefinitionArn"].rpartition("/")[2] for task in team.tasks()}
     named = re.search(r"Now running: (.*?)\. ", message)
-    # A digest follows each revision, or the whole list if they all share it.
-    revision = r"([\w-]+:\d+) (?=at sha256:|\(\d+ tasks?\).* at sha256:\w+$)"
+    revision = r"([\w-]+:\d+) (?:at sha256:\w+ )?\(\d+ tasks?\)"
     assert set(re.findall(revision, named[1])) == runs, (message, runs)
     assert team.run("verify").startswith("Healthy")
     return last.text, message
@@ -69,8 +68,9 @@ def late_crash(team):
     before = team.versions()
     failure = LateFailure(team.world, team.stage.ecs, team.observer, CRASH)
     with failure.in_effect():
-        subject, _ = deploy(team, "v3", team.percentages)
+        subject, message = deploy(team, "v3", team.percentages)
     assert failure.count
+    assert re.search(r"Rolled back to \S+: \S+:v3 failed", message), message
     assert (team.versions(), "rolled back" in subject) == (before, True), subject
 
 
