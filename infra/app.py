@@ -110,7 +110,10 @@ def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
     if not configuration.notifications.topic:
         yield "names.topic", names.topic, another
     if not adopt.cluster:
-        remedy = "Only one stack can create the cluster, so rename one or set adopt.cluster = true"
+        remedy = (
+            "Only one stack can create the cluster, so change names.cluster in one file or set "
+            "adopt.cluster = true"
+        )
         yield "names.cluster", names.cluster, remedy
     if adopt.vpc and (namespace := configuration.discovery.cloud_map):
         yield "discovery.cloud_map", f"{namespace} in {adopt.vpc}", another

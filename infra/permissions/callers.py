@@ -36,8 +36,8 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ("report",): Needs(
         "ecs:DescribeTaskDefinition logs:GetLogEvents",
         ("watch",),
-        "Grant the `watch` permissions on the `<name>-handover` state machine too, and the "
-        "log permission on your tasks' log group.",
+        "Grant the `watch` permissions on the `<name>-handover` state machine too, and grant "
+        "`logs:GetLogEvents` on your tasks' log group.",
     ),
     ("verify",): Needs(
         "lambda:InvokeFunction", note="Grant this on the `<name>-observe` function."
@@ -89,8 +89,8 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks GetTaskProtection "
         "UpdateTaskProtection TagResource UntagResource dynamodb:GetItem PutItem "
         "logs:CreateLogStream PutLogEvents lambda:InvokeFunction",
-        note="These commands apply only to the guard. `resume` needs the same permissions to end "
-        "an unlock or a pause. Grant them on the guarded services and their tasks, the guard's "
+        note="These commands apply only to the guard. `resume` needs the same permissions to undo "
+        "`unlock` or `pause`. Grant them on the guarded services and their tasks, the guard's "
         "DynamoDB table, the evidence log group and the `<name>-reconcile` function. In an "
         "emergency, `unlock` works with just the ECS permissions.",
     ),
@@ -144,9 +144,10 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "DeleteMessage DeleteQueue sns:Subscribe logs:DeleteLogGroup FilterLogEvents GetLogEvents "
         "states:ListExecutions GetExecutionHistory",
         ("init", "install"),
-        "It changes only resources named `qs-selftest-*`. `--quick` doesn't need the permissions "
-        "of `init` or `install`, and a blue/green `--engine` needs those of `probe` instead. "
-        "`quorumshift policy selftest` prints the whole policy.",
+        "The self-test changes only resources named `qs-selftest-*`. The default test installs a "
+        "guard, so its policy includes the permissions for `init` and `install`. You don't need "
+        "those with `--quick`. With `--engine codedeploy` or `--engine ecs`, you need the "
+        "permissions for `probe` instead. `quorumshift policy selftest` prints the whole policy.",
     ),
     ("probe",): Needs(
         "iam:CreateRole PutRolePolicy PassRole ListRolePolicies DeleteRolePolicy DeleteRole "
@@ -186,15 +187,15 @@ ROLLING = Needs(
     "logs:GetLogEvents states:ListExecutions DescribeExecution ecs:DescribeContainerInstances "
     "ListTasks DescribeTasks GetTaskProtection ec2:DescribeInstances ecr:DescribeImages "
     "dynamodb:GetItem PutItem cloudformation:GetTemplate lambda:GetFunction s3:ListBucket",
-    note="Grant these on the guarded services and their roles, the `<name>-deploy` state "
-    "machine, the evidence log group, the `quorumshift-*-guard` table and the "
-    "`<name>-deployment` stack. Only `stop` needs all the write actions, because it starts "
-    "the rollback itself. `approve`, `reject` and `resume --accept-cluster` need "
-    "`PutItem`.\n\nWithout `GetTemplate`, `--guard` doesn't work, and commands use your local "
-    "`quorumshift.toml` instead of the installed configuration. `status` and `recover` use "
-    "`GetFunction` and `ListBucket` to find snapshots, and `recover` also needs the "
-    "permissions for `status`. With one service per node, `replace` needs the permissions for "
-    "`deploy` instead of its own.",
+    note="Grant these on the guarded services and their roles, the `<name>-deploy` state machine, "
+    "the evidence log group, the `quorumshift-*-guard` table and the `<name>-deployment` stack. "
+    "Only `stop` needs all the write actions, because it starts the rollback itself. `approve`, "
+    "`reject` and `resume --accept-cluster` need `PutItem`.\n\nWithout `GetTemplate`, `--guard` "
+    "doesn't work, and commands use your local `quorumshift.toml` instead of the installed "
+    "configuration. `status` and `recover` use `GetFunction` and `ListBucket` to find snapshots, "
+    "and `recover` also needs the permissions for `status`. With one service per node, `replace` "
+    "redeploys the node's service, so it needs the permissions listed under `deploy` instead of "
+    "those under `replace`.",
 )
 """Takes the place of CodeDeploy's and the load balancer's actions for rolling deployments."""
 

@@ -69,7 +69,7 @@ def how_to_add(extra: str) -> str:
     return f'run: {next(tools, f"{usual} install")} "quorumshift[{extra}] @ {url}"'
 
 
-CODES = "exit codes: 0 written; 1 the build or a dependency download failed; 2 bad usage."
+CODES = "exit codes: 0 success; 1 the build or a dependency download failed; 2 bad usage."
 
 
 def run_module(command: str, module: str, *arguments: str) -> int:

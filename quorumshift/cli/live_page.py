@@ -252,7 +252,11 @@ _ANSWERS = {
         False,
         "Roll this deployment back. The new version gets no production traffic.",
     ),
-    "approve-handover": (HANDOVER, True, "Move the votes to green. The old tasks then stop."),
+    "approve-handover": (
+        HANDOVER,
+        True,
+        "Move the Raft votes to the new tasks. The old tasks then stop.",
+    ),
     "reject-handover": (HANDOVER, False, "Roll this deployment back. Traffic returns to blue."),
 }
 """Button → its pause, whether it approves, and what it does. Each pause has its own buttons, so

@@ -43,7 +43,7 @@ JOBS = {
         "approve": "approve a deployment that is waiting for approval",
         "reject": "reject a deployment that is waiting for approval",
         "pause": "pause a rolling deployment before the next node",
-        "resume": "continue a held or paused deployment, or end an unlock",
+        "resume": "continue a held or paused deployment, or undo `unlock`",
     },
     "undo and repair": {
         "stop": "stop a deployment and roll it back",

@@ -81,7 +81,7 @@ class ObserverViews(GuardViews):
 
     def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
         tell(
-            f"{NOT_GUARDED} This plan shows what the guard would do without "
+            f"{NOT_GUARDED} This plan shows what the guard would do if you turned off "
             "deployment.observe_only."
         )
         return super().plan(options)

@@ -44,9 +44,9 @@ if TYPE_CHECKING:
 
 
 CODES = (
-    "exit codes: 0 deployed; 1 the command failed, or you need to check the deployment's "
-    "outcome; 2 bad usage; 3 rolled back; 4 refused before any changes were made; 130 "
-    "interrupted."
+    "exit codes: 0 deployed; 1 the command failed, or the deployment failed, timed out or was "
+    "stopped without a completed rollback; 2 bad usage; 3 rolled back; 4 a precondition wasn't "
+    "met or you cancelled, so nothing was changed; 130 interrupted."
 )
 _OF_THE_FILE = ("doctor", "install", "policy", "probe")
 """The commands that are about what would be installed."""

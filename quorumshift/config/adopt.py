@@ -84,8 +84,8 @@ def _role() -> Any:
 @dataclass(frozen=True, slots=True)
 class Adopt:
     """``[adopt]``: existing AWS resources for quorumshift to use. The stacks create any resource
-    that they need and that you don't list here. Some keys require others, and the error message
-    shows which are missing. See docs/blue-green/adopting.md."""
+    that they need and that you don't list here. Some keys must be set together. If you leave one
+    out, the validation error tells you which key to add. See docs/blue-green/adopting.md."""
 
     vpc: str = _optional(**_id("vpc"))
     """The VPC for the tasks, the Lambda functions and the load balancer."""

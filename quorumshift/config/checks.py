@@ -48,8 +48,9 @@ class OwnCheck:
     """The Lambda function to invoke. It receives a JSON event that describes the deployment, and
     returns ``{"ok": true}`` to pass."""
     seconds: int = key(10, least=1, most=_MOST_PRE_DEPLOY_SECONDS)
-    """The timeout, including retries. The timeouts can add up to 60 seconds for path and function
-    checks, and to 780 seconds for pre-deploy steps."""
+    """The timeout, including retries. The timeouts of all path and function checks can total at
+    most 60 seconds. Pre-deploy steps (see ``when``) have a separate limit of 780 seconds in
+    total."""
     holds: str = key("", pattern=r".{0,300}", allowed="one line of up to 300 characters")
     """A condition on ``metrics`` that must be true, for example ``green.time <= 1.5 * blue.time``.
     It's evaluated for each minute of data."""
@@ -58,8 +59,8 @@ class OwnCheck:
     followed by any ``DIMENSION=VALUE`` pairs. For example,
     ``{time = "AWS/ApplicationELB TargetResponseTime Average"}``."""
     minutes: int = key(2, least=1, most=5)
-    """The number of consecutive minutes for which ``holds`` must be true to pass the check, or
-    false to fail it."""
+    """The check passes once the ``holds`` condition has been true for this many consecutive
+    minutes, and fails once it has been false for as many."""
     when: str = keyword("", pattern=f"|{PRE_DEPLOY}", allowed=f"{PRE_DEPLOY}, or empty")
     """Set this to ``pre-deploy`` to invoke ``function`` once before any new task starts, for
     example to migrate a database. Only blue/green deployments support it."""
@@ -137,7 +138,7 @@ def _check_timeouts(checks: tuple[OwnCheck, ...], origin: Origin) -> None:
             )
             origin.refuse(
                 f"checks[{max(timeouts)}].seconds",
-                f"{problem}. The timeouts add up because they run in sequence",
+                f"{problem}. The timeouts add up because the checks run one after another",
             )
 
 

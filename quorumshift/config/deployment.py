@@ -118,8 +118,9 @@ class Deployment:
     deadline_minutes: int = key(180, least=10, most=LONGEST_DEADLINE)
     """The timeout for a whole deployment. When it expires, a blue/green deployment is rolled back,
     and the rollback gets the same amount of time. The timeout must be longer than the traffic
-    shift, any metric checks, ``termination_wait_minutes`` and ``bake_minutes`` combined. The guard
-    holds the deployment instead of rolling it back, and allows at most 720 minutes."""
+    shift, any metric checks, ``termination_wait_minutes`` and ``bake_minutes`` combined. With the
+    guard, the maximum is 720 minutes, and a deployment that times out is held (halted without a
+    rollback)."""
     irreversible: bool = key(False)
     """Treats deployments as irreversible, meaning that the old version can't read the data that the
     new version writes. An individual deployment can override this key. See
@@ -143,16 +144,17 @@ class Deployment:
     """The IANA time zone for ``freeze``, such as ``Europe/Berlin``."""
     node_minutes: int = keyword(15, least=1, most=240)
     """How long the guard allows for replacing one node. If the new task still isn't healthy after
-    this time, the guard treats that as evidence of a bad version. If the node is waiting for any
-    other reason, the guard notifies you. It can't exceed ``deadline_minutes``."""
+    this time, the guard treats that as evidence of a bad version. If the replacement is delayed for
+    any other reason, the guard notifies you. It can't exceed ``deadline_minutes``."""
     node_bake_seconds: int = keyword(300, least=0, most=7200)
     """How long the first new node must be a healthy voter before the guard replaces the next node.
-    The bake doesn't count toward any timeout."""
+    This waiting period (the bake time) doesn't count toward any timeout."""
     roll_back_others: bool | None = keyword(None)
     """What the guard does when another tool, such as Terraform, deploys a bad version. If it's
     ``true``, the guard rolls the deployment back. If it's ``false``, the guard holds the
-    deployment. If you omit it, the guard holds the deployment, and rolls back only if the locks are
-    going to expire."""
+    deployment, which halts it without a rollback. If you omit the key, the guard also holds the
+    deployment, but rolls it back if the old tasks are about to lose their scale-in protection, or
+    if the hold is blocking urgent AWS maintenance."""
     replace_due_nodes: bool = keyword(True)
     """Replaces voters before AWS stops them, for example for a Fargate task retirement. If it's
     ``false``, you only get a notification."""
@@ -187,9 +189,9 @@ class Trial:
     """The maximum 99th percentile response time, in milliseconds."""
     listener_seconds: int = keyword(30, least=0, most=120)
     """How long to wait for the test listener to switch from blue to green. If the wait is too
-    short, the tests run against blue. The hook requests the trial paths from each green task
-    directly, so it waits only when it depends on the listener: for the load test, for your
-    ``[[checks]]``, for gRPC, or when the tasks reject direct requests."""
+    short, the tests run against blue. The lifecycle hook normally sends its test requests directly
+    to each green task, and skips this wait. It waits only if you use a load test, ``[[checks]]`` or
+    gRPC, or if the tasks reject direct requests."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,9 +249,10 @@ class Notifications:
 @dataclass(frozen=True, slots=True)
 class Schedule:
     """``[schedule]``: redeploys the current revision on a schedule, as a canary that shows whether
-    deployments still work. The guard restarts every node. Blue/green shifts 10% of the traffic, and
-    then the rest after five minutes. A scheduled deployment is skipped during a freeze or another
-    deployment, and is rejected if the image tag now points to a different image in ECR."""
+    deployments still work. With the guard, a scheduled deployment restarts every node. With
+    blue/green, it shifts 10% of the traffic, and then the rest after five minutes. A scheduled
+    deployment is skipped during a freeze or another deployment, and is rejected if the image tag
+    now points to a different image in ECR."""
 
     enabled: bool = key(False)
     """Turns on scheduled deployments."""
@@ -273,7 +276,8 @@ class Functions:
     reserve: bool = key(True)
     """Sets reserved concurrency to 2 for each lifecycle hook and the watchdog function, and to 1
     for the ``recover`` function so that two recoveries can't run at once. A new AWS account's
-    concurrency quota may be too low for this, which ``doctor`` reports."""
+    concurrency quota may be too low for these reservations. ``quorumshift doctor`` checks the
+    quota."""
 
 
 @dataclass(frozen=True, slots=True)

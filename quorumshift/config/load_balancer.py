@@ -65,7 +65,8 @@ class LoadBalancer:
     """Sets the target groups' protocol version to gRPC, so they forward only gRPC requests. AWS
     requires HTTPS listeners for this. Any gRPC status code passes the target group health check.
     The failed requests alarm counts only HTTP 5xx responses, so add an alarm for gRPC errors to
-    ``alarms.own``. As with ``internal``, decide before you create the stacks."""
+    ``alarms.own``. Set this key before you create the stacks, because CloudFormation can't apply a
+    later change."""
     listener_port: int = key(8080, **PORT)
     """The production listener's port. It can't be 80 if the stacks create the load balancer with
     HTTPS."""

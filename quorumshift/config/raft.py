@@ -71,11 +71,13 @@ class Raft:
     """The port that the nodes use to communicate with each other. As with ``port``, the default
     depends on ``dialect``."""
     recovery_port: int = key(0, least=0, most=65535)
-    """The port on which ``quorumshift recover`` asks a task to restart its cluster member. Leave it
-    at 0 if your image doesn't support that. See docs/reference/recovery.md."""
+    """The port of each task's recovery API, which ``quorumshift recover`` calls to restart the
+    server as a single-node cluster. Leave it at 0 if your image doesn't provide this API. See
+    docs/reference/recovery.md."""
     bootstrap_port: int = keyword(0, least=0, most=65535)
-    """The port on which quorumshift instructs tasks to form the initial cluster. It can be the same
-    as ``recovery_port``. Leave it at 0 if your service bootstraps its own cluster."""
+    """The port of each task's bootstrap API, which quorumshift calls to form the initial cluster.
+    It can be the same as ``recovery_port``. Leave it at 0 if your service bootstraps its own
+    cluster."""
     launcher: bool = keyword(False)
     """Set this to ``true`` if your image starts etcd or ZooKeeper through quorumshift's
     launcher."""
@@ -102,8 +104,9 @@ class Raft:
     any of these fields: ``ca``, ``certificate`` and ``key`` for TLS (in PEM format, with no
     passphrase); ``username`` and ``password`` (an etcd user needs the ``root`` role); and ``token``
     for a bearer token. Without ``ca``, the system's certificate authorities are trusted. To support
-    rotation, quorumshift rereads the secret every five minutes, and also tries its ``AWSPREVIOUS``
-    version for everything except the client certificate."""
+    rotation, quorumshift rereads the secret every five minutes, and also tries the values in its
+    previous version (``AWSPREVIOUS``). The client certificate always comes from the current
+    version."""
     http: Mapping[str, str] = key({})
     """For the ``http`` dialect, maps quorumshift's requests to your server's existing admin API.
     See docs/servers/your-own-raft.md."""

@@ -110,7 +110,7 @@ class Service:
     health_port: int = key(0, least=0, most=65535)
     """The port that serves ``health_path``. If it's 0, ``port`` is used."""
     trial_path: str = key("", **OPTIONAL_PATH)
-    """The path that a lifecycle hook requests to test the green tasks. It must return 2xx on
+    """The path that a lifecycle hook requests to test the new (green) tasks. It must return 2xx on
     ``port``. If you omit it, the hook uses ``health_path`` when that's served on ``port``, and
     otherwise tests only ``websocket_path``. With ``load_balancer.grpc``, specify a method that
     returns OK for an empty message, such as ``/orders.Orders/Ping``, or omit the key to use the
@@ -136,8 +136,8 @@ class Service:
     image_tag: str = key("v1", pattern=r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", allowed="an image tag")
     """The image tag for the first task definition revision."""
     stop_timeout_seconds: int = key(DEPARTURE_SECONDS, least=DEPARTURE_SECONDS, most=120)
-    """How long ECS waits between SIGTERM and SIGKILL. This is the time available to move the vote
-    off a stopping task. Set it to 120 on Fargate Spot."""
+    """How long ECS waits between SIGTERM and SIGKILL. This is how long quorumshift has to remove a
+    stopping task from the cluster's voters. Set it to 120 on Fargate Spot."""
     health_grace_seconds: int = key(60, least=0, most=3600)
     """The health check grace period, during which ECS ignores a new task's failed health checks."""
     environment: Mapping[str, str] = key({}, names=_PLAIN_VARIABLE, verbatim=True)
@@ -311,14 +311,14 @@ class Cluster:
         pattern=r"[A-Za-z0-9_-]{1,255}",
         allowed="up to 255 characters from A-Z, a-z, 0-9, _ and -",
     )
-    """The names of the server's container in the other services, if they differ from
-    ``service.container``."""
+    """Additional names for the container that runs the server. Set this key if the container isn't
+    named ``service.container`` in every service."""
     membership: str = key("", pattern="|managed|static", allowed="managed or static, or empty")
     """How a replacement task joins the cluster. With ``managed``, it joins as a new member, and the
     guard removes the old member. With ``static``, it rejoins with the same member ID, and the guard
-    never changes the member list. The default is ``static`` for a declared server, or if you set
-    ``services`` without ``raft.bootstrap_port`` (which the launcher requires). Otherwise, it's
-    ``managed``."""
+    never changes the member list. The default is ``static`` if ``raft.dialect`` is ``declared``, or
+    if you set ``services`` without ``raft.bootstrap_port``. Otherwise, it's ``managed``. That
+    includes clusters that use the launcher, because it requires ``raft.bootstrap_port``."""
     may_scale_to_zero: bool = keyword(False)
     """Lets you shut down a test cluster. When every service's desired count is 0, the guard
     releases all locks, and later accepts a cluster that starts with no data. **Any data that isn't
@@ -363,8 +363,8 @@ class GivenNames:
     You can't change it while the guard is installed."""
     by_region: bool = keyword(False)
     """Appends the region to the names of the CloudWatch dashboard and the IAM role for GitHub,
-    because those names are global within an account. ``init`` sets this key. ``install`` rejects a
-    later change, which would replace both resources."""
+    because those names are global within an account. ``init`` sets this key. ``install`` doesn't
+    let you change it later, because CloudFormation would have to replace both resources."""
 
 
 def looks_secret(name: str, value: str) -> bool:

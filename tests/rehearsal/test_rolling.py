@@ -146,7 +146,7 @@ def test_aws_stops_all_nodes_at_once_only_without_the_guard(scenario):
         ("--fault twins", "does not apply to a rolling deployment with a single service;"),
         ("--fault late-crash --engine ecs", "requires --engine rolling"),
         ("--fault hang --start schedule", "can't be combined with --start schedule"),
-        ("--fault stop@30%", "the timing must be before, during, release-1"),
+        ("--fault stop@30%", "the timing must be @before, @during, or a step"),
         ("--between replace", "only --between scenarios are retirement-of-all and draining"),
         ("--ec2 host", "requires --shape service-per-node"),
         ("--ec2 awsvpc --between retirement-of-all", "applies only to Fargate"),

@@ -223,7 +223,7 @@ class Options:
         return (
             f"skipping [[checks]] that can't run locally: {', '.join(missing)}. Function checks "
             f"need --function NAME=FILE. Path checks can use only {_DATA} and service.trial_path, "
-            f"and metric checks only {BALANCER} without percentiles"
+            f"and metric checks can use only {BALANCER} metrics, without percentiles"
             if missing
             else ""
         )
@@ -313,8 +313,8 @@ class Options:
                 raise CannotStart(f"--shape and --deployed-by outside require --engine {ROLLING}")
             if self.ec2 or not self.way.guarded:
                 raise CannotStart(
-                    "--ec2, --between draining and --between with --baseline require --engine "
-                    f"{ROLLING}"
+                    f"--ec2 and --between draining require --engine {ROLLING}, as does combining "
+                    "--between with --baseline"
                 )
             return
         if sample.database or (self.per_node and not sample.stock and sample is not ETCD):

@@ -177,7 +177,10 @@ def _libraries(folder: Path) -> Path:
     environment that the rehearsal itself runs in, and nothing has to be downloaded for it."""
     readme = folder / "python" / "README"
     readme.parent.mkdir(parents=True)
-    readme.write_text("A rehearsal's functions take these from its own environment.\n")
+    readme.write_text(
+        "In a rehearsal, the Lambda functions import their libraries from the local Python "
+        "environment.\n"
+    )
     return folder
 
 

@@ -52,15 +52,16 @@ def add_to(verb: Any) -> None:
         "--between",
         type=arguments.scenario,
         metavar="SCENARIO",
-        help="run this scenario against version 1 instead of deploying; the scenarios are listed "
-        "below",
+        help="instead of deploying, simulate an event that happens between deployments, such as a "
+        "Spot interruption; the scenarios are listed below",
     )
     verb.add_argument(
         "--start",
         choices=[start.value for start in Start],
         default=Start.COMMAND.value,
-        help="how the deployment starts: command deploys version 2, and schedule has the service's "
-        "schedule redeploy the current revision (default: command)",
+        help="how the deployment starts: `command` simulates a manual deployment of a new "
+        "version, and `schedule` simulates a scheduled redeployment of the current revision "
+        "(default: command)",
     )
     verb.add_argument(
         "--output",
@@ -71,8 +72,8 @@ def add_to(verb: Any) -> None:
     verb.add_argument(
         "--keep",
         action="store_true",
-        help="keep the rehearsal running after the result until you press Ctrl-C, and print how to "
-        "connect to it",
+        help="when the rehearsal finishes, print connection details and leave the cluster and the "
+        "simulated AWS account running until you press Ctrl-C",
     )
     verb.add_argument(
         "--playground",
@@ -85,10 +86,11 @@ def add_to(verb: Any) -> None:
         "--baseline",
         action="store_true",
         help="deploy without quorumshift, then with it, and compare the results side by side. "
-        "Without quorumshift, new blue/green tasks make themselves voters and CodeDeploy "
-        "terminates the old ones immediately, and a rolling deployment has no locks. Also works "
-        "with --between retirement-of-all, --between draining and --fault hung-majority, but not "
-        "with other faults, --start, --keep or --web",
+        "Without quorumshift, a rolling deployment runs with no task protection. In a blue/green "
+        "deployment without it, the new tasks join as voters and CodeDeploy terminates the old "
+        "ones immediately. You can combine this option with --between retirement-of-all, "
+        "--between draining and --fault hung-majority, but not with other faults, --start, --keep "
+        "or --web",
     )
     add_debug(verb)
     verb.set_defaults(run=run, document=_document)

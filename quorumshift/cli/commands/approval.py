@@ -16,9 +16,10 @@ def add_approve(command: Any) -> None:
     """Define ``quorumshift approve``."""
     command.description = (
         "Approve the deployment that is waiting for approval. Depending on where it's waiting, a "
-        "blue/green deployment then shifts traffic or moves the Raft votes to the new version, and "
-        "a rolling deployment replaces its first node or the remaining nodes. A deployment waits "
-        "only if its configuration or request requires approval."
+        "blue/green deployment then shifts traffic or moves the Raft votes to the new version, "
+        "and a rolling deployment replaces its first node or the remaining nodes. A deployment "
+        "waits for approval only if you ask it to, for example with deployment.approve or `deploy "
+        "--approval`."
     )
     _add_options(command)
     command.set_defaults(run=with_service("approve", partial(_decide, approved=True)))
@@ -28,7 +29,7 @@ def _add_options(command: Any) -> None:
     command.epilog = (
         "exit codes: 0 decision recorded; 1 the command failed; 2 bad usage; 4 no deployment is "
         "waiting for approval, a different decision was already recorded, or it's too late to "
-        "decide."
+        "approve or reject the deployment."
     )
     command.add_argument(
         "deployment",
@@ -41,14 +42,14 @@ def _add_options(command: Any) -> None:
         "--at",
         choices=list(PAUSES),
         metavar="PAUSE",
-        help=f"the approval that your decision applies to: {' or '.join(PAUSES)} (default: the "
-        "most recent one)",
+        help=f"the approval point that you're approving or rejecting: {' or '.join(PAUSES)} "
+        "(default: the most recent one)",
     )
     command.add_argument(
         "--comment",
         metavar="TEXT",
         default="",
-        help="the reason to record; other users can read it",
+        help="your reason for this action, which is recorded and visible to other users",
     )
     command.add_argument(
         "--initiator",

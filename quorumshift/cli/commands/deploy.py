@@ -82,8 +82,9 @@ def add_to(command: Any) -> None:
     command.add_argument(
         "--every-node",
         action="store_true",
-        help="when each node has its own ECS service, apply the changes that --task-definition "
-        "makes to the first node to all the others; without this option, they get only the image",
+        help="when each node has its own ECS service, copy your --task-definition changes, such "
+        "as a higher memory limit, to every node. Without this option, the first node gets all "
+        "the changes and the other nodes get only the new image",
     )
     command.add_argument(
         "--irreversible",
@@ -124,7 +125,8 @@ def add_approval(command: Any, default: str) -> None:
         choices=APPROVALS,
         metavar="PAUSE",
         help=f"wait for approval at this point: {' or '.join(APPROVALS)}; repeat the option for "
-        "both. In a rolling deployment, these mean before the first node and after its bake time",
+        "both. In a rolling deployment, before-traffic waits before the first node is replaced, "
+        "and before-handover waits after that node's bake time",
     )
 
 

@@ -24,9 +24,9 @@ def add_to(verb: Any) -> None:
     """Define the command's description and options."""
     verb.description = (
         "Check the prerequisites for a deployment. Each check reports OK, FAIL with a suggested "
-        "fix, or SKIP with the reason. If the CloudFormation stacks don't exist yet, this checks "
-        "what you need before you create them. The command is read-only, and never reads the value "
-        "of a secret."
+        "fix, or SKIP with the reason. If quorumshift's CloudFormation stacks don't exist yet, "
+        "the command checks the prerequisites for creating them. The command is read-only, and "
+        "never reads the value of a secret."
     )
     verb.epilog = (
         "exit codes: 0 no check failed; 1 the command failed; 2 bad usage, or a bad configuration; "

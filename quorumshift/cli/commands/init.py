@@ -38,7 +38,11 @@ def add_to(verb: Any) -> None:
         "./quorumshift.toml)",
     )
     what = verb.add_mutually_exclusive_group()
-    what.add_argument("--name", help="the service's name (default: the name of the current folder)")
+    what.add_argument(
+        "--name",
+        help="the value for service.name; ignored with --from-service (default: the name of the "
+        "current folder)",
+    )
     what.add_argument(
         "--from-service",
         action="append",
@@ -50,10 +54,10 @@ def add_to(verb: Any) -> None:
         "--server",
         choices=starter.servers(),
         metavar="NAME",
-        help="the server that the cluster runs. For a built-in server, also create the files to "
-        "build an image that runs it unmodified. For a server with a preset (a ready-made set of "
-        "checks), copy the preset; only presets can be combined with --from-service. One of "
-        f"{', '.join(starter.servers())}",
+        help="the server that the cluster runs. If the server has built-in support, init also "
+        "creates the files for building its container image. If it has a preset (a ready-made set "
+        "of checks), init copies the preset into the configuration. With --from-service, you can "
+        f"choose only a server that has a preset. NAME is one of {', '.join(starter.servers())}",
     )
     verb.add_argument(
         "--engine",

@@ -42,13 +42,13 @@ def add_install(command: Any) -> None:
         "rolling deployments. The command runs `doctor`, previews the stack changes, and asks for "
         "confirmation. It finishes when every voting node is locked with ECS task scale-in "
         "protection. No tasks are restarted. If an update leaves the guard unable to reach nodes "
-        "that it could reach before, the update is rolled back. You need the `cdk` extra, but not "
-        "npx or `cdk bootstrap`."
+        "that it could reach before, the update is rolled back. You must have installed "
+        "quorumshift with its `cdk` extra, but you don't need npx or `cdk bootstrap`."
     )
     command.epilog = (
         "exit codes: 0 installed, or already up to date; 1 the installation failed, or a voter "
-        "isn't locked; 2 bad usage; 3 update rolled back; 4 refused before any changes were made; "
-        "130 interrupted."
+        "isn't locked; 2 bad usage; 3 update rolled back; 4 a precondition wasn't met or you "
+        "cancelled, so nothing was changed; 130 interrupted."
     )
     _add_shared(command, "install", _install)
     command.add_argument(
@@ -70,11 +70,12 @@ def add_uninstall(command: Any) -> None:
     command.description = (
         "Remove the locks (ECS task scale-in protection) from all tasks, and delete the guard's "
         "CloudFormation stack and Lambda packages. Your ECS services keep running, and no tasks "
-        "are restarted. You can't uninstall while a deployment is in progress or held."
+        "are restarted. You can't uninstall while a deployment is in progress or held (halted "
+        "without a rollback)."
     )
     command.epilog = (
-        "exit codes: 0 removed, or nothing to remove; 1 the removal failed; 2 bad usage; 4 refused "
-        "before any changes were made; 130 interrupted."
+        "exit codes: 0 removed, or nothing to remove; 1 the removal failed; 2 bad usage; 4 a "
+        "precondition wasn't met or you cancelled, so nothing was changed; 130 interrupted."
     )
     _add_shared(command, "uninstall", _uninstall)
 

@@ -30,7 +30,7 @@ def add_to(command: Any) -> None:
         "read-only, and doesn't need a configuration file."
     )
     command.epilog = (
-        "exit codes: 0 listed; 1 AWS or a guard didn't respond; 2 bad usage; 130 interrupted."
+        "exit codes: 0 success; 1 AWS or a guard didn't respond; 2 bad usage; 130 interrupted."
     )
     add_output(command)
     add_account(command)
@@ -61,7 +61,10 @@ def _run(options: argparse.Namespace) -> int:
     if options.output == "text":
         put_out(_guards_page(account.region, rows))
         if sys.stderr.isatty():
-            tell("Searching for unguarded clusters (over a minute for 1,000 services)...")
+            tell(
+                "Searching for unguarded clusters. This can take over a minute in a large "
+                "account..."
+            )
     unguarded, trouble = [], ""
     try:
         with readable_errors(names):

@@ -108,7 +108,7 @@ def add_to(command: Any) -> None:
         "When a message or generated file refers to a path such as docs/runbook.md, you can pass "
         "that path, with or without its folder. This command doesn't call AWS."
     )
-    command.epilog = "exit codes: 0 printed; 2 bad usage."
+    command.epilog = "exit codes: 0 success; 2 bad usage."
     command.add_argument(
         "page",
         nargs="?",

@@ -39,7 +39,10 @@ def overruler(service: Service) -> Overruler:
 
 def _add_who(command: Any) -> None:
     command.add_argument(
-        "--reason", metavar="TEXT", default="", help="the reason to record; other users can read it"
+        "--reason",
+        metavar="TEXT",
+        default="",
+        help="your reason for this action, which is recorded and visible to other users",
     )
     command.add_argument(
         "--initiator",
@@ -55,10 +58,12 @@ def add_unlock(command: Any) -> None:
         "from the given nodes, so that ECS can stop them. Use this to deploy a fix while the "
         "cluster is down, or for a change that must restart all nodes together. The command shows "
         "what you could lose and asks for confirmation. The guard won't lock those nodes again or "
-        "roll back until the --for period ends or you run `quorumshift resume`. The only AWS "
-        "service that has to be available is ECS."
+        "roll back a deployment until the --for period ends or you run `quorumshift resume`. The "
+        "command works during an outage of other AWS services, as long as ECS is available."
     )
-    command.epilog = "exit codes: 0 unlocked; 1 the command failed; 2 bad usage; 4 you declined."
+    command.epilog = (
+        "exit codes: 0 unlocked; 1 the command failed; 2 bad usage; 4 you cancelled at the prompt."
+    )
     command.add_argument(
         "nodes",
         nargs="*",
@@ -118,8 +123,8 @@ def add_pause(command: Any) -> None:
         "held (halted without a rollback)."
     )
     command.epilog = (
-        "exit codes: 0 paused; 1 the command failed; 2 bad usage; 4 no deployment is rolling "
-        "forward."
+        "exit codes: 0 paused; 1 the command failed; 2 bad usage; 4 there is no deployment to "
+        "pause (you can't pause a rollback)."
     )
     _add_who(command)
     add_options(command)

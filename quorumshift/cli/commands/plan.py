@@ -27,16 +27,16 @@ def add_to(command: Any) -> None:
         "deployed service, a rehearsal running with --keep, or an --observation file."
     )
     command.epilog = (
-        "exit codes: 0 the next step is safe, the wait will end automatically, or no steps remain; "
-        "1 couldn't read the cluster's state, or the guard isn't installed yet; 2 bad usage; 4 "
-        "there is no safe next step."
+        "exit codes: 0 the next step is safe, the deployment is only waiting for a temporary "
+        "condition to clear, or no steps remain; 1 couldn't read the cluster's state, or the "
+        "guard isn't installed yet; 2 bad usage; 4 there is no safe next step."
     )
     source = command.add_mutually_exclusive_group()
     source.add_argument(
         "--observation",
         metavar="FILE",
-        help="read the cluster's state from this JSON file, in the output format of the Step "
-        "Functions state Observe; use - for standard input",
+        help="read the cluster's state from this JSON file, which contains the output of the "
+        "Observe state in a Step Functions execution; use - for standard input",
     )
     source.add_argument(
         "--deployment",

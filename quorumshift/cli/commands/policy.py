@@ -28,7 +28,7 @@ def add_to(command: Any) -> None:
         "role in environment.cloudformation_role. The selftest policy covers `selftest`, and "
         "doesn't need a configuration file. This command is read-only."
     )
-    command.epilog = "exit codes: 0 printed; 1 couldn't look up the AWS account; 2 bad usage."
+    command.epilog = "exit codes: 0 success; 1 couldn't look up the AWS account; 2 bad usage."
     command.add_argument("kind", choices=KINDS, help="the policy to print")
     command.add_argument(
         "--part",

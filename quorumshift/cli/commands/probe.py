@@ -35,9 +35,9 @@ def add_to(verb: Any) -> None:
         "list the probes and what each possible result would mean."
     )
     verb.epilog = (
-        "exit codes: 0 got a result, or listed the probes; 1 no result, or couldn't delete a "
-        "resource (the output lists it); 2 bad usage; 4 you declined, and nothing was created; 130 "
-        "interrupted."
+        "exit codes: 0 the probe produced a result, or the probes were listed; 1 the probe "
+        "produced no result, or couldn't delete a resource (the output lists it); 2 bad usage; 4 "
+        "you cancelled at the prompt, and nothing was created; 130 interrupted."
     )
     verb.add_argument(
         "question",
@@ -61,8 +61,8 @@ def add_to(verb: Any) -> None:
     verb.add_argument(
         "--instance",
         metavar="ID",
-        help="for protects_draining, an empty EC2 container instance in the cluster; the probe "
-        "sets it to DRAINING and then back to ACTIVE",
+        help="the EC2 container instance for the protects_draining probe, which must be in the "
+        "cluster and have no tasks; the probe sets it to DRAINING and then back to ACTIVE",
     )
     add_options(verb, needs_file=True)
     verb.set_defaults(run=run)

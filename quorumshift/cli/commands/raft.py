@@ -31,12 +31,14 @@ def add_to(verb: Any) -> None:
     """Define the command's description and options."""
     verb.description = (
         "Check that a cluster's nodes support the calls that quorumshift makes when it moves Raft "
-        "votes during a deployment. Each check reports OK, FAIL with a suggested fix, or SKIP with "
-        "the reason. Run this against a test cluster. It's read-only unless you pass --change."
+        "votes during a deployment. Each check reports OK, FAIL with a suggested fix, or SKIP "
+        "with the reason. Run this against a test cluster. It's read-only unless you pass "
+        f"--change. If the {TOKEN} environment variable is set, its value is sent to the nodes as "
+        "a bearer token."
     )
     verb.epilog = (
-        f"environment: {TOKEN} is sent as a bearer token. exit codes: 0 no check failed; 1 the "
-        "command failed; 2 bad usage; 4 a check failed; 130 interrupted."
+        "exit codes: 0 no check failed; 1 the command failed; 2 bad usage; 4 a check failed; 130 "
+        "interrupted."
     )
     verb.add_argument("action", choices=("check",), help="the action to run; check is the only one")
     verb.add_argument(

@@ -31,18 +31,19 @@ _LONGEST_SECONDS = 900
 def add_to(command: Any) -> None:
     """Define the command's description and options."""
     command.description = (
-        "Recover a cluster that has lost its quorum. The command shows what survives, the recovery "
-        "plan, and the data that you could lose. It can restart one surviving voter as a "
-        "single-node cluster, or restore a snapshot if no voter survives, and the other tasks then "
-        "join. You have to confirm twice, because this can't be undone. If no data survives, it "
-        "offers to start an empty cluster (see `raft.bootstrap_port`). It changes nothing while "
-        "the cluster might still have a quorum. If it can't restore a guarded cluster "
-        "automatically, it prints the snapshot's location and the server's manual restore steps."
+        "Recover a cluster that has lost its quorum. The command shows the surviving nodes, the "
+        "recovery plan, and the data that you could lose. It can restart one surviving voter as a "
+        "single-node cluster, or restore a snapshot if no voter survives. The other tasks then "
+        "join the recovered cluster. You have to confirm twice, because this can't be undone. If "
+        "no data survives, it offers to start an empty cluster (see `raft.bootstrap_port`). It "
+        "changes nothing while the cluster might still have a quorum. If it can't restore a "
+        "guarded cluster automatically, it prints the snapshot's location and the server's manual "
+        "restore steps."
     )
     command.epilog = (
         "exit codes: 0 the quorum was restored or was never lost; 1 couldn't read the cluster's "
-        "state, or the voter didn't start; 2 bad usage; 4 nothing was changed (the output explains "
-        "why); 130 interrupted."
+        "state, or the recovered node didn't start; 2 bad usage; 4 nothing was changed (the "
+        "output explains why); 130 interrupted."
     )
     command.add_argument(
         "--confirm",

@@ -40,15 +40,16 @@ def add_to(command: Any) -> None:
         "press Ctrl-C, the replacement continues."
     )
     command.epilog = (
-        "exit codes: 0 replaced, or started with --no-wait; 1 the command failed, or the node "
-        "couldn't leave in time and is still a member; 2 bad usage; 4 refused or declined, and "
-        "nothing was changed; 130 interrupted."
+        "exit codes: 0 the node was replaced (with --no-wait, the replacement started); 1 the "
+        "command failed, or removing the node timed out and it's still a member; 2 bad usage; 4 a "
+        "precondition wasn't met or you cancelled, so nothing was changed; 130 interrupted."
     )
     command.add_argument(
         "node",
         metavar="NODE",
-        help="the node's address, task ID, or name in `quorumshift status`. You can't use a label "
-        "such as b1 with --yes, because those labels can move from one node to another",
+        help="the node's address, task ID, or name in `quorumshift status`. With --yes, you can't "
+        "use a short label such as b1 (the first blue node), because labels are reassigned as "
+        "nodes come and go",
     )
     command.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
     add_wait(command, "follow the replacement until it finishes")

@@ -39,14 +39,18 @@ def add_to(command: Any) -> None:
     """Define the command's description and options."""
     command.description = (
         "Continue a rolling deployment that is held (halted without a rollback), and replace its "
-        "remaining nodes one at a time. The guard ignores alarms that are already firing and tasks "
-        "that have already failed, but any other problem holds the deployment again. To roll back "
-        "instead, use `quorumshift stop`. If `quorumshift unlock` or `quorumshift pause` is in "
-        "effect, this command only ends the unlock or, if there is none, the pause."
+        "remaining nodes one at a time. The guard ignores alarms that are already firing and "
+        "tasks that have already failed, but any other problem holds the deployment again. To "
+        "roll back instead, use `quorumshift stop`. This command also undoes `quorumshift unlock` "
+        "and `quorumshift pause`. Each run does only one thing: it locks the nodes again if you "
+        "unlocked them, or else continues a paused deployment, or else continues a held one."
     )
     command.epilog = CODES
     command.add_argument(
-        "--reason", metavar="TEXT", default="", help="the reason to record; other users can read it"
+        "--reason",
+        metavar="TEXT",
+        default="",
+        help="your reason for this action, which is recorded and visible to other users",
     )
     command.add_argument(
         "--initiator",
@@ -61,8 +65,9 @@ def add_to(command: Any) -> None:
     command.add_argument(
         "--accept-cluster",
         action="store_true",
-        help="after you restore or rebuild the cluster, make the guard accept the next healthy "
-        "cluster that responds as the one to protect; this doesn't resume a deployment",
+        help="after you restore or rebuild the cluster, tell the guard to protect the new cluster "
+        "instead of the original. The guard accepts the next healthy cluster that it finds on the "
+        "nodes. This option doesn't resume a deployment",
     )
     command.add_argument(
         "--skip",

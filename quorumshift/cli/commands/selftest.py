@@ -44,8 +44,9 @@ def add_to(command: Any) -> None:
         "even after Ctrl-C. It needs no configuration file, and saves its report locally."
     )
     command.epilog = (
-        "exit codes: 0 passed, or cleaned up; 1 could not finish, or could not remove a resource; "
-        "2 bad usage; 4 you declined; 5 failed; 130 interrupted."
+        "exit codes: 0 the test passed, or --clean succeeded; 1 the test couldn't finish, or "
+        "couldn't delete a resource; 2 bad usage; 4 you cancelled at the prompt; 5 the test "
+        "failed; 130 interrupted."
     )
     kind = command.add_mutually_exclusive_group()
     kind.add_argument(
@@ -71,15 +72,16 @@ def add_to(command: Any) -> None:
     command.add_argument(
         "--image",
         metavar="URI",
-        help="a public or ECR image for x86-64 with sh, date and sleep, and BusyBox's httpd for "
-        "blue/green (default: BusyBox from public.ecr.aws)",
+        help="the x86-64 image that the test's tasks run, from ECR or a public registry. It must "
+        "include sh, date and sleep. A blue/green test also needs BusyBox's httpd (default: "
+        "BusyBox from public.ecr.aws)",
     )
     command.add_argument(
         "--subnet",
         action="append",
         metavar="ID",
-        help="a subnet from which tasks can pull the image; can be repeated, and blue/green needs "
-        "two Availability Zones (default: the default VPC's subnets)",
+        help="a subnet from which tasks can pull the image; can be repeated. A blue/green test "
+        "needs subnets in two Availability Zones (default: the default VPC's subnets)",
     )
     command.add_argument(
         "--report",

@@ -245,7 +245,7 @@ def _names(service: Service, seen: ClusterObservation) -> dict[str, str]:
 def add_history(command: Any) -> None:
     """Define ``quorumshift history``."""
     command.description = "List recent deployments or the guard's recent actions, newest first."
-    command.epilog = "exit codes: 0 listed; 1 AWS was unreachable; 2 bad usage."
+    command.epilog = "exit codes: 0 success; 1 AWS was unreachable; 2 bad usage."
     command.add_argument(
         "--limit",
         type=_limit,
@@ -296,7 +296,7 @@ def add_report(command: Any) -> None:
         "lifecycle hook."
     )
     command.epilog = (
-        "exit codes: 0 written; 1 AWS was unreachable, or the file could not be written; 2 bad "
+        "exit codes: 0 success; 1 AWS was unreachable, or the file could not be written; 2 bad "
         "usage."
     )
     add_execution(command)

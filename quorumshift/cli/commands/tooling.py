@@ -21,7 +21,7 @@ def add_schema(command: Any) -> None:
         "scripts and editors. Pass `actions` to get the schema for `history --actions`. This "
         "command doesn't call AWS."
     )
-    command.epilog = "exit codes: 0 printed; 2 bad usage."
+    command.epilog = "exit codes: 0 success; 2 bad usage."
     known = (*DOCUMENTS, REHEARSE)
     command.add_argument(
         "of",
@@ -57,7 +57,7 @@ def add_complete(command: Any) -> None:
         "Print a shell completion script for commands, options and option values. For example, to "
         "enable completion in bash, add `source <(quorumshift complete bash)` to ~/.bashrc."
     )
-    command.epilog = "exit codes: 0 printed; 2 bad usage."
+    command.epilog = "exit codes: 0 success; 2 bad usage."
     command.add_argument(
         "shell", choices=("bash", "zsh", "tcsh"), help="the shell to generate the script for"
     )

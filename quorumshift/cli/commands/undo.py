@@ -40,7 +40,8 @@ def add_stop(command: Any) -> None:
         "Stop a deployment that is in progress or held, and roll it back. Its Step Functions "
         "execution keeps running to track the rollback and move the Raft votes back, and then "
         "reports the deployment as rolled back. If the execution hasn't created a deployment yet, "
-        "the command stops the execution instead. The output shows which one was stopped."
+        "the command stops the execution instead. The output shows whether the deployment or the "
+        "execution was stopped."
     )
     command.epilog = f"with --wait, {CODES} With --no-wait: 0 as soon as the stop is acknowledged."
     add_execution(command)
@@ -49,7 +50,7 @@ def add_stop(command: Any) -> None:
         "--comment",
         metavar="TEXT",
         default="",
-        help="the reason to record; other users can read it",
+        help="your reason for this action, which is recorded and visible to other users",
     )
     command.add_argument(
         "--initiator",
@@ -141,9 +142,9 @@ def add_rollback(command: Any) -> None:
     command.description = (
         "Redeploy an earlier task definition revision, with the usual deployment safety checks. "
         "The rollback uses the image that the revision originally ran, even if its tag has moved. "
-        "If the revision has been deregistered, a copy is registered. If one of the deployment's "
-        "CloudWatch alarms is already firing, it would stop the rollback too, so this rollback "
-        "then ignores all of those alarms. To undo a deployment that is still in progress, use "
+        "If the revision has been deregistered, a copy is registered. If any of the deployment's "
+        "CloudWatch alarms is already firing, the rollback ignores all alarms, because the firing "
+        "alarm would otherwise stop it. To undo a deployment that is still in progress, use "
         "`quorumshift stop`."
     )
     command.epilog = CODES

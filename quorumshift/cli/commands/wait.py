@@ -33,8 +33,8 @@ def add_to(command: Any) -> None:
     command.add_argument(
         "--skip-queue",
         action="store_true",
-        help="run your command immediately, even if another deployment is running. This is "
-        "automatic while the cluster is down",
+        help="run your command immediately, even if another deployment is running. If the cluster "
+        "is down, your command runs immediately even without this option",
     )
     add_timeout(command)
     add_options(command)

@@ -18,14 +18,14 @@ class Policy:
 
     tolerance: int = 1
     """The number of voter failures that the cluster must be able to survive without losing its
-    quorum, both to count as healthy and at every step of a handover. It must be less than half of
-    ``service.desired_count``."""
+    quorum. quorumshift enforces this in its health checks, and at every step while it moves votes
+    to new tasks. The value must be less than half of ``service.desired_count``."""
     minimum_voters: int = 3
     """The minimum number of voters for the cluster to count as healthy."""
     voters: str = "all"
     """How many of the tasks are voters. ``odd`` leaves one task out when the task count is even,
-    because the extra voter wouldn't improve fault tolerance. A number sets a maximum. The remaining
-    tasks serve traffic without voting."""
+    because the extra voter wouldn't improve fault tolerance. A number, such as 5, sets the maximum
+    number of voters. The remaining tasks serve traffic without voting."""
     trailing_entries: int = 250
     """How many log entries a voter can lag behind the leader and still count as healthy. Allow at
     least half a second of writes, for example 1,000 entries at 2,000 writes per second."""
@@ -39,14 +39,17 @@ class Policy:
     protected through an AWS API outage of up to half this time. For the guard, the default is
     2,880."""
     bake_before_majority: bool = False
-    """Pauses the handover just before the quorum starts to depend on the green voters."""
+    """Adds a pause of ``stabilisation_seconds`` while a blue/green deployment moves the votes to
+    the new tasks. The pause comes at the last point at which the old voters still form a quorum on
+    their own."""
     allow_unlocked: bool = False
-    """Lets a deployment continue even if ECS can't keep a quorum and every green voter locked at
-    all times. This turns off a safeguard: ECS can stop an unlocked voter."""
+    """Lets a deployment continue even if too few tasks can be locked with ECS task scale-in
+    protection. Normally, a majority of the voters and every new (green) voter must stay locked
+    throughout the deployment. This turns off a safeguard: ECS can stop an unlocked voter."""
     allow_inferred: bool = False
     """Lets a deployment continue even if quorumshift has to infer the member list instead of
-    reading it. Set it only for the one deployment that migrates SnakeTron. See
-    docs/servers/snaketron.md."""
+    reading it. Set it only for the deployment that upgrades a SnakeTron server from its legacy API,
+    which can't list members. See docs/servers/snaketron.md."""
     drain_connections: int = 0
     """Before the blue tasks stop, the deployment waits until they have no more than this number of
     client connections. Set ``drain_minutes`` to turn on the wait."""

@@ -29,8 +29,8 @@ _NEEDS = {
 
 @dataclass(frozen=True, slots=True)
 class Declaration:
-    """``[raft.declared]``: the checks for a server without built-in support
-    (docs/servers/any-server.md). If a check is a list, every entry must pass."""
+    """``[raft.declared]``: the checks for a server without built-in support. If you set a key to a
+    list of checks, all of them must pass. See docs/servers/any-server.md for the syntax."""
 
     server: str = key("", pattern=r"|[a-z0-9-]{1,30}", allowed="a lowercase name, or empty")
     """The preset that this table was copied from. It selects the guard's rules for that server,
@@ -38,15 +38,18 @@ class Declaration:
     ready: str = key("", lines=True)
     """A check that passes when this node is healthy and has caught up, for example ``/ready``."""
     ready_container: str = key("", **_CONTAINER)
-    """A container that is healthy when the node is ready. Set this key, ``ready``, or both."""
+    """A container whose ECS health check passes when the node is ready. Set this key, ``ready``, or
+    both."""
     caught_up: str = keyword("", lines=True)
-    """An extra readiness check for a replacement task, which no longer runs once the task is
-    locked."""
+    """A check that a replacement task must pass in addition to ``ready``. The guard stops running
+    this check once it has locked the task, so use it for a condition that old nodes can fail during
+    an upgrade."""
     spare: str = key("", lines=True)
     """A check that passes when the cluster can tolerate stopping this node, for example
     ``/state#/status = green``."""
     spare_container: str = keyword("", **_CONTAINER)
-    """A container that is healthy when the cluster can tolerate stopping this node."""
+    """A container whose ECS health check passes when the cluster can tolerate stopping this
+    node."""
     members: str = keyword("")
     """A query that returns a list or count of the nodes that this node sees, or its cluster ID. For
     example, ``/cluster#/uuid``."""
@@ -56,25 +59,27 @@ class Declaration:
     leader: str = key("", lines=True)
     """A check that passes only on the leader. The guard replaces the leader last."""
     leader_container: str = keyword("", **_CONTAINER)
-    """A container that is healthy only on the leader."""
+    """A container whose ECS health check passes only on the leader."""
     handover: str = keyword("")
     """A request that asks the leader to step down. The node stays locked until it's no longer the
     leader."""
     drain: str = key("")
     """A request that the guard sends to a node before unlocking it, for example ``POST /drain``."""
     drain_if: str = keyword("", lines=True)
-    """``drain`` is sent only if this check passes."""
+    """A check that must pass for the guard to send the ``drain`` request."""
     drained: str = keyword("", lines=True)
-    """After ``drain``, the node stays locked until this check passes."""
+    """A check that passes when the node has finished draining. After sending the ``drain`` request,
+    the guard keeps the node locked until this check passes."""
     done: str = key("")
     """A request that undoes ``drain``. It's sent when all nodes are ready again, and whenever a
     deployment ends."""
     done_if: str = keyword("", lines=True)
-    """``done`` is sent only if this check passes."""
+    """A check that must pass for the guard to send the ``done`` request."""
     token_header: str = keyword(
         "", pattern=r"|[A-Za-z0-9-]{1,80}", allowed="an HTTP header name, or empty"
     )
-    """The HTTP header for the ``token`` in ``raft.secret``. By default, it's a bearer token."""
+    """The HTTP header for the ``token`` in ``raft.secret``. If you omit this key, the token is sent
+    as a bearer token in the ``Authorization`` header."""
     empty_disk: bool = key(False)
     """Whether a node can safely restart without its data."""
 

@@ -36,8 +36,8 @@ def add_scale_to(verb: Any) -> None:
         "--nodes",
         type=nodes,
         metavar="N",
-        help="the number of tasks: 3, 5, 7 or 9 (default: 3, or 5 with --service pysyncobj and "
-        "with faults that need five, such as scale-in)",
+        help="the number of tasks: 3, 5, 7 or 9 (default: 3, or 5 if you use --service pysyncobj "
+        "or a fault that needs five nodes, such as scale-in)",
     )
     verb.add_argument(
         "--rate",
@@ -72,9 +72,9 @@ def add_scale_to(verb: Any) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help="rehearse the service in this configuration file; if it has no launcher or command, a "
-        "sample server runs in place of yours (default: $QUORUMSHIFT_CONFIG, then "
-        f"./quorumshift.toml, then the {SNAKETRON.name} sample)",
+        help="rehearse the service in this configuration file. A built-in sample server runs in "
+        "place of yours unless you use raft.launcher, rehearsal.command or --command (default: "
+        f"$QUORUMSHIFT_CONFIG, then ./quorumshift.toml, then the {SNAKETRON.name} sample)",
     )
     verb.add_argument(
         "--command",
@@ -90,7 +90,7 @@ def add_scale_to(verb: Any) -> None:
         type=contract,
         default=CONTRACTS[EXTENDED],
         metavar="NAME",
-        help="the membership API that SnakeTron's nodes implement: "
+        help="the membership API that the snaketron sample's nodes implement: "
         + ", ".join(f"{each.name} ({each.about})" for each in CONTRACTS.values())
         + f"; see docs/servers/snaketron.md (default: {EXTENDED})",
     )
@@ -131,9 +131,9 @@ def _add_engine_to(verb: Any) -> None:
     verb.add_argument(
         "--shape",
         choices=SHAPES,
-        help="the service layout for the rolling engine: one ECS service that quorumshift's stacks "
-        "create, or an existing service for each node that runs an unmodified server (default: "
-        "from the configuration file)",
+        help="the service layout for the rolling engine: one-service runs all nodes in a single "
+        "ECS service that quorumshift creates, and service-per-node simulates an existing cluster "
+        "of unmodified servers, each in its own ECS service (default: from the configuration file)",
     )
     verb.add_argument(
         "--deployed-by",

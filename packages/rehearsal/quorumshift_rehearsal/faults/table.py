@@ -37,7 +37,7 @@ class Action(StrEnum):
 
     NOTHING = "nothing"
     CUT_FOLLOWER_BEFORE = "partition a follower before the deployment starts"
-    LOSE_TASK_BEFORE = "kill a follower's task, and wait for its replacement to vote"
+    LOSE_TASK_BEFORE = "kill a follower's task, and wait for its replacement to become a voter"
     DROP_EVENTS = "drop all EventBridge events"
     CRASH_HOOK = "make a hook's Lambda function throw an error"
     SILENCE_HOOK = "keep a hook pending forever"
@@ -63,14 +63,14 @@ class Action(StrEnum):
     FIRE_ALARM = "fire the deployment's alarm"
     STOP = "stop and roll back the deployment"
     STOP_WITHOUT_FUNCTIONS = "take Lambda down, then stop and roll back the deployment"
-    WITHOUT_FUNCTIONS = "take Lambda down for half a lock's lifetime"
+    WITHOUT_FUNCTIONS = "take Lambda down for half of raft.lock_minutes"
     KILL_DEPLOY = "abort the deploy execution"
     DEPLOY_TWICE = "start a second deployment manually"
     PREEMPT = "deploy the service directly, bypassing the state machine"
     UPDATE_STACKS = "update the service's CloudFormation stacks"
     KILL_HANDOVER = "abort the handover execution"
     API_OUTAGE = "make AWS API calls from Lambda fail temporarily"
-    LOSE_REPLY = "drop the response to a successful step"
+    LOSE_REPLY = "drop the response to a successful handover step"
     CRASH_LATE = "kill each new server a minute after it becomes a voter"
     HANG = "freeze each new server a minute after it becomes a voter"
     HANG_MAJORITY = "freeze most servers before the deployment, then follow the advice in status"
@@ -157,7 +157,7 @@ FAULTS = {
             behaviour="relayed",
             blue_behaviour="relayed",
         ),
-        Fault("lost-task", "a blue voter dies and is replaced first", Action.LOSE_TASK_BEFORE),
+        Fault("lost-task", "a blue voter dies before the deployment", Action.LOSE_TASK_BEFORE),
         Fault("no-events", "EventBridge delivers no events", Action.DROP_EVENTS),
         Fault("unapproved", "nobody approves the deployment", approval=BEFORE_TRAFFIC),
         Fault("unapproved-handover", "nobody approves the handover", approval=BEFORE_HANDOVER),
@@ -300,7 +300,7 @@ FAULTS = {
         ),
         Fault(
             "functions-down",
-            "Lambda is down for half a lock's lifetime",
+            "Lambda is down for half of lock_minutes",
             Action.WITHOUT_FUNCTIONS,
             STEPS,
             _step(StepKind.PROMOTE, 2),

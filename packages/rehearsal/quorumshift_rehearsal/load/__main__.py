@@ -27,7 +27,9 @@ def main() -> int:
     parser.add_argument("--path", default="", help="the path that the get protocol requests")
     parser.add_argument("--instances", type=Path, help="the simulator's task list")
     parser.add_argument("--first", default="", help="the image digest of version 1")
-    parser.add_argument("--overwrites", default="no", help="yes: also overwrite a few keys")
+    parser.add_argument(
+        "--overwrites", default="no", help="set to yes to also overwrite a few keys"
+    )
     parser.add_argument(
         "--hosts", type=Path, help="the simulator's DNS, if there is no load balancer"
     )

@@ -45,8 +45,8 @@ def check_fault(fault: Fault, *, per_node: bool, declared: bool = False) -> None
         )
     if at and fault.moment and not _can_come(fault.moment):
         raise CannotStart(
-            f"--fault {fault.name}: in a rolling deployment, the timing must be before, during, "
-            "release-1, lock-1, release-2 and so on"
+            f"--fault {fault.name}: in a rolling deployment, the timing must be @before, @during, "
+            "or a step such as @release-1, @lock-1 or @release-2"
         )
 
 

@@ -82,7 +82,7 @@ class RaftMember:
     def status(self) -> dict[str, Any]:
         """The answer to ``GET /raft/status``. Raises :class:`NotNow`."""
         if self._notes.get("cluster") is None:
-            raise NotNow("this node has not received the start of the log yet")
+            raise NotNow("this node has not received the first Raft log entries yet")
         return {
             "id": self.address,
             "cluster": self._notes.get("cluster"),
