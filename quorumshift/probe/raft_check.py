@@ -20,6 +20,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
+from quorumshift.domain.text import and_list
 from quorumshift.ports.raft import CheckedRaft
 from quorumshift.ports.system import Clock
 from quorumshift.servers.base import NodeApi
@@ -146,14 +147,17 @@ class RaftCheck:
 
     def _unconfirmed(self, checks: Checklist, view: RaftView) -> None:
         """Run the checks that are possible through an API too limited for a handover."""
-        where: dict[str | None, str] = {one.raft_id: one.address for one in view.members}
-        named = {where.get(one.leader, "nobody") for one in view.reports.values()}
+        agreed, leaders = _reported_leaders(view)
         fix = "wait for the election to finish; if it doesn't, check the nodes' logs"
-        agreed = len(named) == 1 and "nobody" not in named
-        checks.require(agreed, "leader", f"the nodes report {listed(named)} as the leader", fix)
+        checks.require(agreed, "leader", leaders, fix)
         voters = listed(one.address for one in view.members if one.role is RaftRole.VOTER)
         seen = f"{voters} (not confirmed by a quorum)" if voters else " ".join(view.unknown)
-        checks.require(bool(voters), "voters", seen, "pass the voters of a single cluster")
+        checks.require(
+            bool(voters),
+            "voters",
+            seen,
+            "pass the URLs of voters that all belong to the same cluster",
+        )
         checks.skip(because("this API doesn't report enough information"), "member list", "health")
         checks.fail("handover", "; ".join(self._api.gaps), self._api.remedy)
 
@@ -351,6 +355,28 @@ class RaftCheck:
             if self._clock.now() >= ends:
                 return f"{said} (retried for {self._policy.settle_deadline_seconds:.0f} s)"
             self._clock.sleep(PAUSE)
+
+
+def _reported_leaders(view: RaftView) -> tuple[bool, str]:
+    """Return whether all nodes report the same member as the leader, and what they report."""
+    addresses = {one.raft_id: one.address for one in view.members}
+    nodes_by_leader: dict[str, list[str]] = {}
+    for address, report in sorted(view.reports.items()):
+        nodes_by_leader.setdefault(report.leader or "", []).append(address)
+
+    def describe(leader: str) -> str:
+        if leader in addresses:
+            return f"{addresses[leader]} as the leader"
+        return f"a leader that isn't in the member list (ID {leader!r})" if leader else "no leader"
+
+    if len(nodes_by_leader) <= 1:
+        leader = next(iter(nodes_by_leader), "")
+        return leader in addresses, f"the nodes report {describe(leader)}"
+    claims = (
+        f"{and_list(nodes)} {'reports' if len(nodes) == 1 else 'report'} {describe(leader)}"
+        for leader, nodes in nodes_by_leader.items()
+    )
+    return False, f"the nodes disagree: {'; '.join(claims)}"
 
 
 def _odd_members(view: RaftView, addresses: Sequence[str]) -> tuple[str, str] | None:

@@ -455,10 +455,20 @@ def test_an_elected_spare_is_left_to_a_person_if_leadership_cannot_be_moved() ->
     ("distort", "leader", "voters"),
     [
         (reporting("b"), "ok leader: the nodes report a as the leader", ""),
-        (reporting("b", leader="2"), "ng leader: the nodes report a, b as the leader", ""),
+        (
+            reporting("b", leader="2"),
+            "ng leader: the nodes disagree: a and c report a as the leader; b reports b as the "
+            "leader",
+            "",
+        ),
+        (
+            reporting("b", leader=None),
+            "ng leader: the nodes disagree: a and c report a as the leader; b reports no leader",
+            "",
+        ),
         (
             unconfirmed,
-            "ng leader: the nodes report nobody as the leader",
+            "ng leader: the nodes report a leader that isn't in the member list (ID '1')",
             "ng voters: No list. Wait.",
         ),
     ],

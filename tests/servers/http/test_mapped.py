@@ -131,8 +131,11 @@ def test_nodes_without_a_leader_are_noticed(
     for address in nodes.at[-lost:]:
         nodes.says[address]["/v1/agent/self"]["Stats"]["consul"]["leader_addr"] = ""
     said = checked(nodes, "consul", capsys)["leader"]
-    assert said.startswith("ng ")
-    assert said.endswith("nobody as the leader")
+    if lost == 1:
+        assert said.startswith("ng the nodes disagree: ")
+        assert f"{nodes.at[-1]} reports no leader" in said
+    else:
+        assert said == "ng the nodes report no leader"
 
 
 def test_the_table_of_another_api_names_the_path(
