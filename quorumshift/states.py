@@ -129,8 +129,8 @@ DEPLOY = (
     State(
         "BuildOrNot",
         StateType.CHOICE,
-        "Skips the request if it allows that and another deployment or a freeze is in progress. "
-        "Otherwise, checks whether there is a commit to build.",
+        "Skips the request if it sets whenBusy to skip and another deployment or a freeze is in "
+        "progress. Otherwise, checks whether there is a commit to build.",
         _REQUEST,
     ),
     State("StartBuild", StateType.TASK, "Starts building the image from the commit.", _BUILD),
@@ -331,7 +331,7 @@ DEPLOY = (
         "SkipOrFail",
         StateType.CHOICE,
         "Handles a conflicting deployment that started after ValidateRequest. Skips the request "
-        "if it allows that, and fails otherwise.",
+        "if it sets whenBusy to skip, and fails otherwise.",
         _END,
     ),
     State(
@@ -376,9 +376,9 @@ ROLLING = (
     *(
         State(name, StateType.TASK, comment, DEPLOYMENT, repeats=True, function=POLL_DEPLOYMENT)
         for name, comment in {
-            "Baking": "Monitors the first new node, as leader if possible, while the old nodes "
-            "still form a quorum. The deployment fails if that node crashes or makes the cluster "
-            "unhealthy.",
+            "Baking": "Makes the first new node the leader if possible, and monitors it while the "
+            "old nodes still form a quorum. The deployment fails if that node crashes or makes "
+            "the cluster unhealthy.",
             "WaitingForApproval": "No node is replaced until you run `quorumshift approve`. The "
             "cluster stays guarded.",
             "Frozen": "No node is replaced until the freeze ends. The cluster stays guarded.",
@@ -465,7 +465,7 @@ HANDOVER = (
     State(
         PLAN,
         StateType.TASK,
-        "Chooses the next step on the safest path. Moves the votes back to blue if the "
+        "Chooses the next step of the safest handover plan. Moves the votes back to blue if the "
         "deployment was stopped, or if the handover is blocked while blue still has a quorum. "
         "Notifies the operator if the reverse handover is blocked.",
         repeats=True,
@@ -492,8 +492,8 @@ HANDOVER = (
     State(
         "AnswerSucceeded",
         StateType.TASK,
-        "Checks the cluster again and locks every voter. Passes the hook if the blue tasks can "
-        "safely stop.",
+        "Checks the cluster again and locks every voter. Reports success to the lifecycle hook if "
+        "the blue tasks can safely stop.",
     ),
     State(
         "MayBlueEnd",

@@ -389,5 +389,5 @@ def _network(seen: RunningService) -> Iterator[str]:
     if seen.public_ip and not seen.asks_only_ecs:
         yield (
             "adopt.private_subnets: the tasks use public IP addresses, which Lambda functions "
-            "cannot have. List subnets that have a route to a NAT gateway"
+            "cannot have. Set this key to subnets that have a route to a NAT gateway"
         )

@@ -103,7 +103,9 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     missing = "this account and region are not bootstrapped"
     tool = expected.engine.without_cdk
     optional = (
-        (f"no CDK bootstrap stack, which `cdk deploy` needs but {tool} don't") if tool else ""
+        f"no CDK bootstrap stack was found. `cdk deploy` needs one, but {tool} don't"
+        if tool
+        else ""
     )
     version = checks.value(facts[read_bootstrap], "CDK bootstrap", missing, fix, optional)
     if version is not None:

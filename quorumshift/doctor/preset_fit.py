@@ -170,6 +170,7 @@ def _kafka(keys: Configured, containers: Sequence[Container]) -> Iterator[Mismat
     if keys.stabilisation_seconds < _KAFKA_SECONDS:
         yield Mismatch(
             "stale checks",
-            "the guard may act on a spare result from before the previous broker restarted",
+            "the guard may unlock a broker based on a stale health check, which the spare "
+            "container ran before the previous broker restarted",
             f"set raft.stabilisation_seconds = {_KAFKA_SECONDS}",
         )

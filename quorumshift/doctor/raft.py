@@ -367,7 +367,8 @@ def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> 
     locked = expected.raft.reconcile
     wanted = "ENABLED" if locked else "DISABLED"
     reason = (
-        "Voters are locked, so ECS moves only non-voting tasks to refill a zone after an outage"
+        "Rebalancing spreads the tasks across zones again after an outage. It moves only "
+        "non-voting tasks, because voters are locked"
         if locked
         else "With raft.reconcile = false, voters aren't locked, so rebalancing could stop them"
     )

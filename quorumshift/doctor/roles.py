@@ -159,8 +159,8 @@ def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
         if (result.get("OrganizationsDecisionDetail") or {}).get("AllowedByOrganizations") is False:
             raise Unknown(
                 f"{WARNING}an AWS Organizations policy may deny {permission.action}. The IAM "
-                "simulator doesn't report whether the denial comes from a condition that it "
-                "couldn't evaluate"
+                "simulator doesn't report whether the denial is real or comes from a policy "
+                "condition that it couldn't evaluate"
             )
         on_each = result.get("ResourceSpecificResults") or [
             {

@@ -438,7 +438,11 @@ def _listener(
             "would reach an empty target group",
         )
     elif not used or (len(used) > 1 and not shifting):
-        checks.fail(name, seen, f"{forward}. No deployment is shifting this listener's traffic")
+        checks.fail(
+            name,
+            seen,
+            f"{forward}. Traffic should be split between target groups only during a deployment",
+        )
     elif idle:
         checks.fail(
             name,

@@ -141,8 +141,8 @@ def _judge_host_ports(settings: Settings, service: Json, definition: Json) -> It
     )
     if desired and -(-desired * minimum_percent // 100) >= desired:
         problem = (
-            "each new task needs a free instance, because ECS is not allowed to stop an old task "
-            "first"
+            "each new task needs a free container instance, because ECS is not allowed to stop an "
+            "old task first"
         )
         enough = 100 * (desired - 1) // desired
         fix = f"keep a spare instance, or set minimumHealthyPercent to {enough}"

@@ -213,7 +213,7 @@ def _risk_text(unlock: Unlock, services: Services, *, static: bool) -> str:
             "will stop them immediately."
         )
     if size - len(covered) >= quorum(size):
-        votes = "The remaining nodes can keep the quorum only if they are healthy."
+        votes = "The cluster keeps its quorum only if the remaining nodes are healthy."
     else:
         votes = (
             "Too few nodes remain for a quorum, so the cluster will reject writes until the "

@@ -44,7 +44,7 @@ def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
     if event:
         deployments.apply(event)
     if isinstance(event, Orphaned):
-        return replace(last, reason=f"no execution is tracking {other.id}")
+        return replace(last, reason=f"no Step Functions execution is tracking {other.id}")
     return replace(
         last, reason=f"{other.id} is being rolled back", deployment=other.id, stopped=True
     )

@@ -195,7 +195,8 @@ class AccountProbes:
         unseen = max(later - earlier for earlier, later in pairwise(self._looks))
         if answer == "false" and unseen > BAKED_SECONDS:
             self._note(
-                f"{unseen:.0f} s passed between two polls, so the probe may have missed a bake"
+                f"{unseen:.0f} s passed between two polls, so the probe may have missed the "
+                "BAKE_TIME stage"
             )
             answer = ""
         if seen.stage == "BAKE_TIME":

@@ -201,13 +201,15 @@ DETAILS = Question(
     "started.",
     (
         Meaning(
-            "true", "The marker is available immediately, and your own hooks keep their details."
+            "true",
+            "quorumshift can read its marker immediately, and preserves the `hookDetails` of your "
+            "own hooks.",
         ),
         Meaning(
             "false",
             "The marker isn't available until ECS calls quorumshift's first hook. Don't set "
-            "details on your own hooks: quorumshift can't read them, so its deployments would "
-            "remove them.",
+            "`hookDetails` on your own hooks: quorumshift can't read them, so its deployments "
+            "would remove them.",
         ),
     ),
 )
@@ -266,8 +268,8 @@ STOPS_RELEASED = Question(
         Meaning("at-once", "ECS adds less than a minute per node."),
         Meaning(
             "late",
-            "The quorum is not at risk. Add the measured delay to deployment.node_minutes, and "
-            "add it once per node to deadline_minutes.",
+            "The quorum is not at risk. Increase deployment.node_minutes by the measured delay, "
+            "and deployment.deadline_minutes by that delay times the number of nodes.",
         ),
     ),
 )

@@ -47,12 +47,20 @@ def lock(held: Observation, arn: str, stop_seconds: float | None) -> StepResult:
         return StepResult("lock", Grade.FAIL, observed, _REPORT)
     if len(held.running(task.service)) > 1:
         observed = "ECS started a second task next to the locked one, despite maximumPercent 100."
-        return StepResult("lock", Grade.FAIL, observed, f"Each node would run twice. {_REPORT}")
+        return StepResult(
+            "lock",
+            Grade.FAIL,
+            observed,
+            f"Each node would have two tasks running at once. {_REPORT}",
+        )
     seconds = held.at - service.deployed
     observed = f"The deployment left the locked task running for the whole {seconds:.0f} s."
     if service.waits_for_lock or (stop_seconds is not None and stop_seconds < seconds):
         return StepResult("lock", Grade.OK, observed)
-    observed += " But no event mentioned the lock, and ECS was just as slow without it."
+    observed += (
+        " However, the lock may not be the reason: no ECS event mentioned it, and ECS took at "
+        "least as long to stop the task after it was unlocked."
+    )
     return StepResult("lock", Grade.UNKNOWN, observed, RUN_AGAIN)
 
 
@@ -64,9 +72,9 @@ def renewal(refusal: str, gained_seconds: float) -> StepResult:
         "renewal",
         Grade.WARN,
         f"ECS didn't renew the lock during the deployment: {refusal or 'its expiry is unchanged'}.",
-        "A deployment can wait only as long as its locks last, which is 36 to 48 hours by default. "
-        "The guard cancels it or rolls it back before then, unless deployment.roll_back_others is "
-        "false. Resolve a held deployment within a few hours.",
+        "A deployment can wait only as long as its locks last, which is 36 to 48 hours by "
+        "default. The guard cancels or rolls back the deployment before the locks expire, unless "
+        "deployment.roll_back_others is false. Resolve a held deployment within a few hours.",
     )
 
 
@@ -156,7 +164,9 @@ def deletion(task: Task, refusal: str, waited_seconds: float) -> StepResult:
         observed = f"The locked task was still running {waited_seconds:.0f} s after the deletion."
         return StepResult("deletion", Grade.WARN, observed, follows)
     observed = "ECS deleted the service and stopped its locked task."
-    return StepResult("deletion", Grade.OK, observed, "Locks don't prevent a service's deletion.")
+    return StepResult(
+        "deletion", Grade.OK, observed, "Locks don't prevent a service from being deleted."
+    )
 
 
 def most_down(before: Observation, after: Observation) -> int:

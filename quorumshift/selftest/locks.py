@@ -128,8 +128,8 @@ class LockSteps:
         lock = self.nodes.lock(task.arn, MOST_MINUTES // 2)
         if lock.refusal:
             raise ObservationFailed(
-                f"ECS refused to lock the task of a steady service: {lock.refusal}; run the test "
-                "again, and send us the report if this repeats"
+                "ECS refused to lock a task even though its service was in a steady state: "
+                f"{lock.refusal}; run the test again, and send us the report if this repeats"
             )
         return task.arn, lock
 

@@ -16,7 +16,10 @@ _LONGEST_LINE, _LONGEST_LOG = 700, 7000
 _CAUSES = {
     CauseKind.DENIED: "AWS denied a call. Check your IAM and service control policies",
     CauseKind.CAPACITY: "AWS has no capacity, or a quota is used up. Try later or in other subnets",
-    CauseKind.IMAGE: "ECS couldn't pull the image. Check --image, and that --subnet can reach it",
+    CauseKind.IMAGE: (
+        "ECS couldn't pull the image. Check --image, and make sure that the registry is reachable "
+        "from --subnet"
+    ),
     CauseKind.BUG: "a bug in quorumshift. Please send us the report",
 }
 
@@ -45,7 +48,7 @@ def announcement(names: RunNames, network: Network, image: str, clean: str) -> s
             "a blue/green service with up to two small Fargate tasks, an internal load balancer, a "
             "Lambda function, an alarm, a schedule"
         )
-        if_killed = "The load balancer costs about $16 a month until then."
+        if_killed = "The load balancer costs about $16 a month until you delete it."
     elif names.quick:
         created = "a service with one small Fargate task, a schedule"
         estimate = "15 minutes and less than $0.05"
@@ -110,7 +113,9 @@ def as_markdown(result: SelftestResult) -> str:
     paragraphs += map(markdown, _remarks(result))
     paragraphs += (markdown(f"Not removed: {left.what}: {left.why}") for left in result.left)
     if result.diagnostics:
-        paragraphs.append("The logs below were saved before cleanup. Times count from the start.")
+        paragraphs.append(
+            "The logs below were saved before cleanup. Times are relative to the start of the test."
+        )
         paragraphs += map(_log, result.diagnostics)
     return "\n\n".join(paragraphs) + "\n"
 
@@ -142,7 +147,9 @@ def _remarks(result: SelftestResult) -> list[str]:
             0, "The test used a custom ECS endpoint, so this may be a simulated account."
         )
     if not result.left:
-        remarks.append(f"Cleanup is complete. At no cost, AWS may keep {and_list(result.stays)}.")
+        remarks.append(
+            f"Cleanup is complete. AWS may keep {and_list(result.stays)}, free of charge."
+        )
     return remarks
 
 

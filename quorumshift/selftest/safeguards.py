@@ -63,5 +63,8 @@ def grade(probe: str, answers: Mapping[str, str], groups: Sequence[Sequence[str]
             "production, and please send us the report."
         )
         return StepResult(probe, Grade.FAIL, safeguard.fails, follows)
-    follows = "Hooks and locks normally back each other up, and one of the two is missing here."
+    follows = (
+        "Voters are normally protected by both lifecycle hooks and locks, but only one of these "
+        "safeguards works in this account and region."
+    )
     return StepResult(probe, Grade.WARN, safeguard.fails, follows)

@@ -66,7 +66,8 @@ def describe_asked(deployments: DeploymentReader, deployment: str) -> Deployment
         return deployments.describe(deployment)
     except MissingResource as error:
         raise Transient(
-            f"{error}. The deployment invoked this hook, so it should appear shortly; try again"
+            f"{error}. The deployment exists, because it invoked this hook, so AWS should list it "
+            "shortly; try again"
         ) from error
 
 

@@ -690,7 +690,11 @@ def test_a_voter_is_not_given_up_for_one_missed_reply():
         return decided(text, None, limits, memory={"silent_since": {}}, **keys)
 
     move = after(ONE, n1=DOWN).move
-    assert (move.reason, move.step, len(move.due)) == ("n1 just stopped responding.", None, 2)
+    assert (move.reason, move.step, len(move.due)) == (
+        "n1 just stopped responding. Waiting for another poll to confirm.",
+        None,
+        2,
+    )
     assert step(after(ONE)) == "release n1"
     assert step(after(SWAP, MANAGED, n3=OUTSIDE)) == "admit n3"
     dead = "good0 good0 good0:failed new1 > new1"

@@ -223,7 +223,12 @@ def test_the_repair_loop_is_started(known):
 
 
 def test_the_watch_is_started_after_a_deployment():
-    start = StartExecution(Machine.REPAIR, "mine", "watch", why="A deployment just finished.")
+    start = StartExecution(
+        Machine.REPAIR,
+        "mine",
+        "watch",
+        why="Monitoring the nodes for failures, because a deployment just finished.",
+    )
     assert idle.start_repair_or_watch(WATCHED) == Plan(WATCHED, [start])
 
 
@@ -337,7 +342,10 @@ def test_a_hung_node_that_holds_up_urgent_maintenance_is_restarted_first(down, r
     known = changed(
         MAINTAINS, observation=five, maintenance=(replace(RETIRING, rule=rule, at=at), ENDED)
     )
-    why = "An unresponsive node in s2 is blocking the replacement of nodes that AWS will stop."
+    why = (
+        "An unresponsive node in s2 is blocking the replacement of nodes that AWS plans to stop "
+        "for maintenance."
+    )
     request = {
         "description": why,
         "initiator": "AWS",

@@ -31,7 +31,7 @@ from tests.guard.observations import UNLOCKED
 
 def test_a_successor_is_started_before_the_history_is_full():
     known = reconciling(invocation={"polls": 1500, "execution": "repair-1"})
-    why = "The previous execution reached its history limit."
+    why = "The previous execution reached its Step Functions history limit."
     start = StartExecution(Machine.REPAIR, "repair-1", "repair", why=why)
     assert repair.start_successor(known) == Plan(known, [start], then=Then.RETURN)
     assert repair.start_successor(changed(known, invocation={"polls": 1499})) is None

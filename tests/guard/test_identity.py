@@ -54,7 +54,7 @@ STRANGERS = replace(KNOWN, members=("id-x",))
         (KNOWN, {}, ""),
         (replace(KNOWN, cluster=""), {"n0": says(cluster="c-2")}, ""),
         (STRANGERS, {"n0": says(cluster="c-1")}, ""),
-        (STRANGERS, {}, "the two have no members in common"),
+        (STRANGERS, {}, "the two clusters have no members in common"),
         (STRANGERS, {**DECLARED, "term": 0}, ""),
         (STRANGERS, {"n0": DOWN}, ""),
         (KNOWN, {"n0": says(last_index=1)}, "its log is shorter"),

@@ -54,7 +54,7 @@ def test_ecs_must_not_resolve_a_tag_anew(good, limit):
 
 
 def test_a_withdrawal_abandons_the_deployment_and_says_why():
-    why = "Withdrawing the deployment because ECS is not renewing the locks."
+    why = "Withdrawing the deployment before the locks expire, because ECS is not renewing them."
     assert withdrawals(Outcome(State(), withdraws=("s1",))) == [Abandon(node="s1", why=why)]
 
 

@@ -51,4 +51,7 @@ def test_a_rollback_is_known_from_either_of_its_ends(
 
 def test_the_votes_of_a_stopped_deployment_belong_to_the_next_one() -> None:
     why = why_superseded(Engine(runs="d-9"), Deployment(DEPLOYMENT, Progress.STOPPED))
-    assert why == "Deployment d-9 is in progress and now manages the voters and locks."
+    assert (
+        why
+        == "Deployment d-9 is in progress and has taken over control of the voters and their locks."
+    )

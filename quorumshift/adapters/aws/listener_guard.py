@@ -62,8 +62,8 @@ def _refusal(elbv2: Any, wanted: Json, *, first: bool) -> str:
         f"Cannot update a listener or listener rule while {green['TargetGroupName']} is receiving "
         "traffic, because CloudFormation would send all traffic to the other target group, which "
         "may be empty. No listener was changed. Wait for any deployment to finish. If this target "
-        "group is still receiving traffic, run `quorumshift deploy` to swap the two. Then update "
-        "the stack again."
+        "group is still receiving traffic, run `quorumshift deploy` to move the traffic to the "
+        "other target group. Then update the stack again."
     )
 
 

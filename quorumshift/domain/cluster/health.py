@@ -540,8 +540,8 @@ def termination_guard(observation: ClusterObservation, stopping: Colour, policy:
     reasons = []
     if tolerance < 0:
         reasons.append(
-            f"{where}, so the quorum would be lost. Keep {stopping} running until its votes are "
-            "handed over."
+            f"{where}, so the quorum would be lost. Keep the {stopping} tasks running until the "
+            "handover has finished."
         )
     elif tolerance < policy.tolerance:
         reasons.append(

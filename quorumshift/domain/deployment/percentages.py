@@ -50,8 +50,8 @@ class Percentages:
         elif desired and 2 * surplus >= self.voters and self.votes_by_itself:
             # A rollback stops s new voters and starts s more, beside the N that are locked.
             why = (
-                "new tasks become voters automatically, and a rollback would add so many that the "
-                "locked voters would no longer form a quorum"
+                "new tasks become voters automatically, and a rollback would add so many voters "
+                "that the locked voters would no longer form a quorum"
             )
         else:
             return Finding("percentages", seen)

@@ -133,7 +133,8 @@ class DeploymentObservation:
     new_tasks: ClassVar[str] = "green"
     """The word for the tasks of the new version."""
     about_alarms: ClassVar[str] = (
-        " Alarms are named after target groups, and either version can be in either group."
+        " An alarm's name identifies the target group, not the version: either version can run in "
+        "either group."
     )
 
     def special_ending(self) -> DeploymentAssessment | None:

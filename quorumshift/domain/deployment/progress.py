@@ -255,7 +255,10 @@ def overtaken(deployment: Deployment, another: str) -> str:
     if deployment.progress is Progress.RUNNING:
         return ""
     if another:
-        return f"Deployment {another} is in progress and now manages the voters and locks."
+        return (
+            f"Deployment {another} is in progress and has taken over control of the voters and "
+            "their locks."
+        )
     if deployment.progress is Progress.SUCCEEDED:
         return f"Deployment {deployment.id} has already succeeded and can no longer be reversed."
     return ""

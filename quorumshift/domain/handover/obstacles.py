@@ -257,7 +257,7 @@ def _what_the_raft_lacks(situation: Situation) -> Obstacle:
     lower = replace(situation, policy=replace(policy, tolerance=max(0, policy.tolerance - 1)))
     if _has_path(lower):
         advice += f", or lower raft.tolerance to {lower.policy.tolerance}"
-    kept = f"a failure tolerance of {policy.tolerance} with a quorum locked"
+    kept = f"a failure tolerance of {policy.tolerance} while keeping a quorum of voters locked"
     return (
         f"{why}. As a result, the handover cannot maintain {kept}{voter_complaints(situation)}.",
         f"{advice}.",

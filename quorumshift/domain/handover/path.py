@@ -32,8 +32,10 @@ Rows = tuple[PathRow, ...]
 _WHY_LOCK = {
     LockCover.QUORUM: "A quorum of voters must be locked both before and after the next "
     "membership change.",
-    LockCover.EITHER: "The quorum must survive if ECS stops the unlocked tasks in either blue or "
-    "green.",
+    LockCover.EITHER: (
+        "This lock preserves the quorum even if ECS stops all unlocked blue tasks or all unlocked "
+        "green tasks."
+    ),
     LockCover.NONE: "Locking as many voters as possible.",
 }
 _WHY_LOCK_GREEN = (
@@ -41,9 +43,14 @@ _WHY_LOCK_GREEN = (
 )
 _WHY_RELEASE = {
     LockCover.QUORUM: "A quorum of voters is still locked after this step.",
-    LockCover.EITHER: "This lock is not needed to keep the quorum if ECS stops the unlocked tasks "
-    "in either blue or green.",
-    LockCover.NONE: "The lock is no longer needed here, or another voter needs it.",
+    LockCover.EITHER: (
+        "Without this lock, the cluster still keeps its quorum if ECS stops all unlocked blue "
+        "tasks or all unlocked green tasks."
+    ),
+    LockCover.NONE: (
+        "ECS limits how many tasks can be locked at once. Unlocking this task makes room to lock "
+        "another voter if necessary."
+    ),
 }
 _WHY_END = (
     "This node is the leader, and the server cannot transfer leadership. Stopping the task "
@@ -393,9 +400,8 @@ class _PathWriter:
         if node.task is None:
             return "The member's task has stopped."
         if node.address not in self.situation.healthy:
-            return (
-                f"It {self.situation.facts.health.complaints.get(node.address, 'is not healthy')}."
-            )
+            complaint = self.situation.facts.health.complaints.get(node.address, "is not healthy")
+            return f"The voter {complaint}."
         return "This voter is no longer needed."
 
     def _arithmetic(self) -> str:

@@ -218,7 +218,10 @@ def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate
         why = f"The last replacement failed and will be retried by {_moment(again)}."
         return Gate(Rule.BACKOFF, f"{why} Run `quorumshift report` to see why.")
     if given.failing and not urgent:
-        why = "A task failed soon after starting, so replacement is postponed until it is urgent."
+        why = (
+            "A task failed soon after starting, so node replacement is postponed until AWS's "
+            "deadline is near."
+        )
         return Gate(Rule.BACKOFF, f"{why} Run `quorumshift status` for next steps.")
     if nodes[0].due is Due.WRONG_ZONE and (gate := _gate_without_deadline(seen.at, given)):
         return gate

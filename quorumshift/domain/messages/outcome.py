@@ -259,7 +259,7 @@ class Messages:
             return caught(state.error)
         last = state.optional(self.poll_class, "observation")
         if last is None:
-            return Failure("Unknown", "the deployment was never polled")
+            return Failure("Unknown", "the deployment's status was never polled")
         found = assess_deployment(replace(last, checks=state.checks or last.checks), policy)
         if found.decision is not DeploymentDecision.FAILED:
             found = last.meaning or found

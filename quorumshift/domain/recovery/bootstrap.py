@@ -263,8 +263,9 @@ def _after_naming(
         )
     if not _can_form(record, tasks):
         reason = (
-            f"Too many bootstrap nodes have stopped: {and_list(gone)}. They may have accepted "
-            "writes, so a new cluster will not start until you run `quorumshift recover`."
+            "Too many of the nodes chosen to bootstrap the cluster have stopped: "
+            f"{and_list(gone)}. They may have accepted writes, so a new cluster will not start "
+            "until you run `quorumshift recover`."
         )
         # A named node would start a member that can never have a quorum.
         others = _addressees(record, tasks)

@@ -140,7 +140,10 @@ def _not_renewed(seen: ClusterObservation, policy: Policy) -> Gap | None:
     late = [node.address for node in ours if (node.locked_until or 0) < half]
     if not late or not policy.reconcile:
         return None
-    fix = "check the Keep Lambda function's logs and make sure that its schedule is enabled"
+    fix = (
+        "check the logs of the periodic reconciler (the Keep Lambda function) and make sure that "
+        "its schedule is enabled"
+    )
     cause = f"The lock on {and_list(late)} was not renewed"
     return Gap("not-renewed", cause, fix, first_expiry(seen))
 

@@ -384,8 +384,8 @@ def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
         )
     if value.get("whenBusy") == SKIP:
         raise InvalidRequest(
-            f"{key} and whenBusy skip: cannot be used together, because skip is for scheduled runs "
-            f"and an operator must {duty}"
+            f"{key} and whenBusy skip: cannot be used together, because skip is for unattended "
+            f"scheduled runs, and {key} requires an operator to {duty}"
         )
 
 

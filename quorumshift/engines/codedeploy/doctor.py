@@ -214,8 +214,8 @@ def _adopted_group(
         checks.require(
             needed < deployment.deadline_minutes,
             "waits",
-            f"waits and traffic shifting take {needed} min, and the deployment timeout is "
-            f"{deployment.deadline_minutes} min",
+            f"the wait times and traffic shifting take {needed} min, and the deployment timeout "
+            f"is {deployment.deadline_minutes} min",
             f"raise deployment.deadline_minutes above {needed}, or every deployment will time out "
             "and roll back",
         )

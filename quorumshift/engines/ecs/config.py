@@ -54,7 +54,9 @@ def _layout(configuration: Configuration) -> Layout:
 
 KEYS = BLUE_GREEN._replace(
     exclusive={
-        "deployment.bake_minutes": "otherwise use deployment.termination_wait_minutes",
+        "deployment.bake_minutes": (
+            "with CodeDeploy, use deployment.termination_wait_minutes instead"
+        ),
         "deployment.moved_from_codedeploy": "a service cannot be migrated back to CodeDeploy",
         "deployment.hook_minutes": "this key applies only to a service that quorumshift creates "
         "with the ecs engine",

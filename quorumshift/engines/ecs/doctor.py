@@ -133,7 +133,8 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
         return
     if (service := facts[read_service].value) and NEEDS.takes_over(expected, service.controller):
         why = because(
-            "these are added by the deployment that switches the service to the ECS controller"
+            "these settings will be added by the deployment that switches the service to the ECS "
+            "controller"
         )
         checks.skip(why, name, *_REST[:-1])
         _takeover(checks, expected, facts)

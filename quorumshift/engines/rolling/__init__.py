@@ -37,7 +37,7 @@ class Rolling(Engine):
             "--now": (
                 "a rolling deployment always replaces one node at a time and cannot be sped up"
             ),
-            "--wait-until": "a rolling deployment has no such stage",
+            "--wait-until": "a rolling deployment has no blue/green stages to wait for",
         }
     )
 

@@ -75,7 +75,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     adopt.check_without_balancer(configuration, origin)
     if configuration.deployment.observe_only:
         if not configuration.adopt.service:
-            why = "a service created by quorumshift needs an active guard"
+            why = "a service created by quorumshift cannot run with an observe-only guard"
             origin.refuse("deployment.observe_only", f"requires adopt.service because {why}")
         _refuse_unused(configuration, origin, _UNUSED_IF_OBSERVING, "with deployment.observe_only")
 

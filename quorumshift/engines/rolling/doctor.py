@@ -130,7 +130,8 @@ def check_circuit_breaker(
     if settings.membership == STATIC and converts and rolls_back:
         checks.warn(
             "ECS's rollback",
-            "after a one-way upgrade, ECS may start the old version on converted data",
+            "after an irreversible upgrade, an automatic ECS rollback may start the old version "
+            "on data that the new version has converted",
             "set rollback to false in the service's circuit breaker and deployment alarms",
         )
 
@@ -186,7 +187,7 @@ def check_due(checks: Checklist, expected: Expected, facts: Facts, _: PendingSta
     elif due.unknown:
         checks.skip(due.unknown, name)
     else:
-        checks.ok(name, "the guard hasn't seen a pending AWS shutdown for any voter")
+        checks.ok(name, "the guard has received no notice that AWS plans to stop a voter")
 
 
 @check("Raft")

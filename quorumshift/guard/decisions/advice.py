@@ -172,8 +172,8 @@ def before_all(observation: Observation, limits: Limits) -> str:
         return _BLIND
     if name := _next_guess(observation):
         return (
-            "no node has become ready since the unlock, so check the new task's logs and run "
-            f"`quorumshift unlock {name}` if that task is only waiting for its peers"
+            "no node has become ready since a node was last unlocked, so check the new task's "
+            f"logs and run `quorumshift unlock {name}` if that task is only waiting for its peers"
         )
     if not (current_outage and current_outage.waiting):
         if on_hold(observation):

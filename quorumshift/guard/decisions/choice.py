@@ -137,10 +137,14 @@ class Chooser:
     def _wait_if_unconfirmed(self, move: Move) -> Move:
         """Return the move, or a wait if it may rest on a stale answer of ECS or lost replies."""
         if not move.shared and self._is_second_release(move):
-            why = "Waiting for ECS to confirm the last unlock."
+            why = "Waiting for ECS to confirm that the previous node is unlocked."
             return Move(why, due=move.due, rule=Rule.ONE_AT_A_TIME)
         if move.step and self._rests_on_lost_replies(move.step):
-            return Move(f"{move.step.address} just stopped responding.", due=move.due)
+            return Move(
+                f"{move.step.address} just stopped responding. Waiting for another poll to "
+                "confirm.",
+                due=move.due,
+            )
         return move
 
     def _is_second_release(self, move: Move) -> bool:

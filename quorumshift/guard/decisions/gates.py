@@ -65,7 +65,11 @@ class Progress:
             unshown = self.record.targets.keys() - self.poll.memory.targets.keys()
             return "The deployment is not visible in ECS yet." if unshown else ""
         is_mixed = unsettled(self.observation.services) or self.nodes_left
-        return "Waiting for an execution to start tracking the deployment." if is_mixed else ""
+        return (
+            "Waiting for a Step Functions execution to start tracking the deployment."
+            if is_mixed
+            else ""
+        )
 
     @property
     def is_stable(self) -> bool:

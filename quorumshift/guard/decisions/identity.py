@@ -106,7 +106,7 @@ def why_another(facts: Facts, known: Identity) -> str:
     if has_id and report.cluster != known.cluster:
         why = f"the cluster ID is {report.cluster} instead of {known.cluster}"
     elif not has_id and members.isdisjoint(known.members):
-        why = "the two have no members in common"
+        why = "the two clusters have no members in common"
     elif (0, 0) < _log_position(facts, report, report.last_index) < known.log:  # 0: not reported
         why = "its log is shorter than before, so it is either a second cluster or has been wiped"
     else:

@@ -65,5 +65,5 @@ def attempts(
 
 def withdrawals(outcome: Outcome) -> list[Abandon]:
     """Return the actions that make the old tasks of the untouched services current again."""
-    why = "Withdrawing the deployment because ECS is not renewing the locks."
+    why = "Withdrawing the deployment before the locks expire, because ECS is not renewing them."
     return [Abandon(node=service, why=why) for service in outcome.withdraws]

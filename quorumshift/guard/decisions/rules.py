@@ -191,7 +191,8 @@ RULES: dict[Rule, Row] = {
     # These hold a step, and not a node: see ``copies`` and ``results``.
     Rule.COPIES_UNKNOWN: Row(
         risk=(
-            "the only complete copy of the data could be lost, because the copies were not compared"
+            "the only complete copy of the data could be lost, because the replicas were not "
+            "checked for consistency"
         )
     ),
     Rule.COPIES_DIFFER: Row(risk="the only node that has every write could be replaced"),

@@ -502,7 +502,9 @@ def _fault_if_late(
         facts = observation.facts
         none_answers = not observation.responding
         if none_answers and limits.managed and facts.capabilities.automatic_promotion:
-            why = "a rollback would stop new tasks that may already be voters"
+            why = (
+                "rolling back is unsafe because it would stop new tasks that may already be voters"
+            )
             return fault(HELD, f"no node is responding, and {why}: {waits_for}")
         return fault(
             "NodeNotReplaced",

@@ -35,7 +35,10 @@ MOST_BYTES = 8 << 20
 _SECONDS = 3.0
 _PAUSE_SECONDS = 0.3
 """Between the two reads. A follower learns of a commit within 100 ms (hashicorp/raft)."""
-_REMEDY = "Make sure that server is not the leader, then replace it first, using an empty disk."
+_REMEDY = (
+    "Make sure that the affected server is not the leader, then replace it before any other "
+    "server, using an empty disk."
+)
 
 
 @dataclass(frozen=True, slots=True)

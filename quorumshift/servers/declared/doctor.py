@@ -72,7 +72,9 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     sidecars = Sidecars(recipe, raft, expected.service.desired_count, definition, server)
     fix = [action, recipe.note]
     if any(getattr(recipe, question) == UNWRITTEN for question in missing):
-        fix.append(f"Replace {UNWRITTEN} with a command that exits with 0 to pass ({PAGE})")
+        fix.append(
+            f"Replace {UNWRITTEN} with a command that exits with 0 when the check passes ({PAGE})"
+        )
     if sidecars.withheld:
         fix.append(f"Pass the server's password to each container as {and_list(sidecars.withheld)}")
     checks.warn(
@@ -191,7 +193,7 @@ def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray: str
 def _send(client: DeclaredNodes, address: str, *, change: bool) -> Group:
     checks = Checklist("requests")
     if client.table.handover:
-        checks.skip("this request would change the leader", "handover")
+        checks.skip("not tested, because this request would change the leader", "handover")
     for name in ("drain", "done"):
         if name not in client.table.calls:
             checks.skip("not set in [raft.declared]", name)
@@ -199,5 +201,5 @@ def _send(client: DeclaredNodes, address: str, *, change: bool) -> Group:
             answer = client.send(name, address)
             checks.require(answer.yes, name, answer.text, f"fix raft.declared.{name}")
         else:
-            checks.skip("only sent with --change", name)
+            checks.skip("this request is only sent with --change", name)
     return checks.group()

@@ -57,7 +57,10 @@ _LACKS = {
     "rabbitmq": ("members", _LONE_NODE),
     "rqlite": ("members", _LONE_NODE),
     "typesense": ("leader", f"{_LONE_NODE}, so a bad deployment can lose all data"),
-    "weaviate": ("members", f"{_LONE_NODE}, and no node is ready while one catches up"),
+    "weaviate": (
+        "members",
+        f"{_LONE_NODE}, and every node fails the ready check while any node is catching up",
+    ),
     "zeebe": ("caught_up", "a broker counts as ready before its partitions are healthy"),
 }
 """``raft.declared.server`` → a key that its earlier presets lacked, and the risk without it."""

@@ -86,7 +86,8 @@ class EtcdCopies:
             differed |= differs
         if found.agreement is Agreement.DIFFER:
             return cannot_tell_now(
-                "One comparison found a difference, which has not been confirmed yet"
+                "The nodes' data differed in one consistency check, but a second check has not "
+                "confirmed the difference yet"
             )
         return found
 

@@ -85,7 +85,9 @@ class Http(ServerKind):
                 f"each node {own}, and use the same port for all nodes"
             )
         api = AdminApi(raft.http, (*raft.without, *options.without))
-        remedy = f"add these to [raft.http] if your API provides them. Otherwise, see {PAGE}"
+        remedy = (
+            f"add the missing keys to [raft.http] if your API provides them. Otherwise, see {PAGE}"
+        )
         client = MappedRaft(api, nodes.port, access, dialect=self.capabilities(api.without))
         return client, NodeApi(PAGE, PAGE, api.gaps(), remedy)
 

@@ -138,7 +138,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         origin.refuse(
             "raft.without",
             f"requires at least {least} voters for a tolerance of {raft.tolerance} (got "
-            f"{voters}), because one voter does not count during a handover. Raise "
+            f"{voters}), because one voter is temporarily unavailable during a handover. Raise "
             "service.desired_count",
         )
 

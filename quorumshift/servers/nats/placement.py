@@ -201,7 +201,7 @@ class _Plan:
             )
             fix = (
                 "configure three replicas for both the stream and the consumer (nats-server "
-                f"{dotted(MOVES_CONSUMERS)} can move them as they are)"
+                f"{dotted(MOVES_CONSUMERS)} can move them without extra replicas)"
             )
             return _stays(stream, why, fix)
         return None

@@ -158,8 +158,8 @@ class Nodes:
         listed = {one.address for one in view.members}
         if source and ip_address(source.address) and not listed & view.reports.keys():
             why = (
-                f"{source.address} is committing writes, but none of the members that it lists "
-                f"are. After a restore, {CONFIG} still lists the original ensemble's members "
+                f"{source.address} is committing writes, but none of the servers in its member "
+                f"list are. After a restore, {CONFIG} still lists the original ensemble's members "
                 f"({PAGE})."
             )
             return replace(view, members=(), membership=Membership.UNKNOWN, unknown=(why,)), None

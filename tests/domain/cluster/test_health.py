@@ -399,7 +399,7 @@ MIXED = "b1 b2 g1 g2 g3"
             fleet(3, 3, voters="b1 b2 b3 g1 g2", leader="g1"),
             Policy(tolerance=0, minimum_voters=0),
             "Stopping blue would leave 2 of 5 voters healthy (g1, g2; 3 required), so the quorum "
-            "would be lost. Keep blue running until its votes are handed over.",
+            "would be lost. Keep the blue tasks running until the handover has finished.",
             id="quorum",
         ),
         pytest.param(

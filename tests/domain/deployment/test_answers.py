@@ -62,17 +62,20 @@ def test_a_logged_answer_tells_its_step() -> None:
         (
             Progress.STOPPED,
             "d-9",
-            "Deployment d-9 is in progress and now manages the voters and locks.",
+            "Deployment d-9 is in progress and has taken over control of the voters and their "
+            "locks.",
         ),
         (
             Progress.FAILED,
             "d-9",
-            "Deployment d-9 is in progress and now manages the voters and locks.",
+            "Deployment d-9 is in progress and has taken over control of the voters and their "
+            "locks.",
         ),
         (
             Progress.SUCCEEDED,
             "d-9",
-            "Deployment d-9 is in progress and now manages the voters and locks.",
+            "Deployment d-9 is in progress and has taken over control of the voters and their "
+            "locks.",
         ),
     ],
 )

@@ -312,8 +312,8 @@ def test_a_freeze_holds_and_says_that_it_ends_by_itself(cluster, monkeypatch):
 @pytest.mark.parametrize(
     ("code", "line", "why"),
     [
-        (2, f"{DEPLOY} --wait-until Install", "has no such stage"),
-        (2, "watch --wait-until Install", "has no such stage"),
+        (2, f"{DEPLOY} --wait-until Install", "has no blue/green stages"),
+        (2, "watch --wait-until Install", "has no blue/green stages"),
         (2, f"{DEPLOY} --deployment-config canary:10%/5m", "must be omitted"),
         (2, "rollback --now --yes", "cannot be sped up"),
         (2, "plan --goal blue", "--goal applies only to blue/green"),

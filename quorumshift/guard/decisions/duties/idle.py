@@ -194,7 +194,7 @@ def start_repair_or_watch(known: Knowledge) -> Plan | None:
         or known.running_repair.running
     ):
         return None
-    why = "A deployment just finished."
+    why = "Monitoring the nodes for failures, because a deployment just finished."
     return Plan(known, [StartExecution(Machine.REPAIR, known.last_repair.name, WATCH, why=why)])
 
 
@@ -269,8 +269,8 @@ def _restart_hung_node(known: Knowledge, last: LastExecution) -> StartExecution 
     task = str(nodes[0].task)
     service = next(service.name for service in observation.tasks if task in service.tasks)
     why = (
-        f"An unresponsive node in {service} is blocking the replacement of nodes that AWS will "
-        "stop."
+        f"An unresponsive node in {service} is blocking the replacement of nodes that AWS plans "
+        "to stop for maintenance."
     )
     request = {"description": why, "initiator": "AWS", RESTART: service, DUE: {task: Due.UNHEALTHY}}
     return StartExecution(Machine.DEPLOY, last.name, DUE, request, why=why)

@@ -48,7 +48,7 @@ def start_successor(known: Knowledge) -> Plan | None:
     """Hand over to a new execution before this one's history is full."""
     if known.invocation.polls < _MOST_POLLS:
         return None
-    why = "The previous execution reached its history limit."
+    why = "The previous execution reached its Step Functions history limit."
     start = StartExecution(Machine.REPAIR, known.invocation.execution, REPAIR, why=why)
     return Plan(known, [start], then=Then.RETURN)
 
