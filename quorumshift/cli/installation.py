@@ -31,7 +31,7 @@ def why_no_rehearsals() -> str:
     """Why ``rehearse`` cannot run here, and what to do; empty: it can."""
     if sys.platform != "linux":
         system = {"darwin": "macOS", "win32": "Windows"}.get(sys.platform, sys.platform)
-        return f"rehearsals require Linux. On {system}, use a virtual machine or WSL 2"
+        return f"rehearsals require Linux. On {system}, use a virtual machine (or WSL 2 on Windows)"
     if not all(map(find_spec, _OF_REHEARSALS)):
         return f"the `rehearsal` extra is not installed; {how_to_add('rehearsal')}"
     if stale := _of_other_releases():

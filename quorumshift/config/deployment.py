@@ -152,9 +152,9 @@ class Deployment:
     roll_back_others: bool | None = keyword(None)
     """What the guard does when another tool, such as Terraform, deploys a bad version. If it's
     ``true``, the guard rolls the deployment back. If it's ``false``, the guard holds the
-    deployment, which halts it without a rollback. If you omit the key, the guard also holds the
-    deployment, but rolls it back if the old tasks are about to lose their scale-in protection, or
-    if the hold is blocking urgent AWS maintenance."""
+    deployment, which halts it without a rollback. Omitting the key is like ``false``, with two
+    exceptions. The guard still rolls back when the old tasks are about to lose their scale-in
+    protection, or when the hold is blocking urgent AWS maintenance."""
     replace_due_nodes: bool = keyword(True)
     """Replaces voters before AWS stops them, for example for a Fargate task retirement. If it's
     ``false``, you only get a notification."""

@@ -39,8 +39,8 @@ _UNCHECKED = {
         "voters, which count towards the quorum"
     ),
     "typesense": (
-        "the member list or the number of documents. It detects a node outside the cluster only "
-        "while two nodes claim to be the leader"
+        "the member list or the number of documents. If a node forms a separate cluster, the "
+        "guard notices only while both clusters report a leader"
     ),
     "valkey": _SENTINEL,
     "weaviate": (

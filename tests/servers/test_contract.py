@@ -153,11 +153,12 @@ def test_without_quorum_nothing_is_confirmed_and_nothing_changes(bench: RaftBenc
     last = next(address for address in bench.voters if address not in (one, two))
     bench.crash(one)
     bench.crash(two)
-    until(
-        bench,
-        "the loss of the leader",
-        lambda: control.observe(bench.voters).reports[last].leader is None,
-    )
+
+    def reports_no_leader() -> bool:
+        report = control.observe(bench.voters).reports.get(last)  # missing if it didn't respond
+        return report is not None and report.leader is None
+
+    until(bench, "the loss of the leader", reports_no_leader)
 
     view = control.observe(bench.voters)
     assert view.membership is Membership.LOCAL

@@ -43,7 +43,10 @@ def add_stop(command: Any) -> None:
         "the command stops the execution instead. The output shows whether the deployment or the "
         "execution was stopped."
     )
-    command.epilog = f"with --wait, {CODES} With --no-wait: 0 as soon as the stop is acknowledged."
+    command.epilog = (
+        f"with --wait, {CODES} With --no-wait: 0 as soon as the stop is acknowledged. "
+        "If there is nothing to stop, the exit code is 0."
+    )
     add_execution(command)
     command.add_argument(
         "--reason",

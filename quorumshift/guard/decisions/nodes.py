@@ -420,7 +420,7 @@ class Cluster:
                 return lock_step(
                     StepKind.LOCK,
                     chosen,
-                    f"ECS must not stop an active {self.observation.noun}.",
+                    f"Prevents ECS from stopping this {self.observation.noun}.",
                 )
         return None
 

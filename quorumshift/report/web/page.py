@@ -65,7 +65,7 @@ def without_advice_to_report(document: dict[str, Any]) -> dict[str, Any]:
         text = text.replace(f" with `{command}`", "")  # the wording up to 0.5.0
         return text.replace(f"Run `{command}` to see", "Check")
 
-    changed = {
+    changed: dict[str, Any] = {
         "cause": cleaned(document["cause"]),
         "news": [{**entry, "text": cleaned(entry["text"])} for entry in document["news"]],
     }
