@@ -11,6 +11,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.client import every
 from quorumshift.doctor.checks import (
+    NOT_CREATED,
     WARNING,
     Checklist,
     Fact,
@@ -261,6 +262,10 @@ def check_roles(
                 f"add {service} to the role's trust policy (`aws iam update-assume-role-policy`)",
             )
     of_hooks = {kind: f"{kind} role may call the hooks" for kind in callers}
+    if expected.configuration.deployment.observe_only:
+        checks.not_applicable("the guard is in observe-only mode", simulated.pop("register"))
+    elif expected.before_update.configuration.deployment.observe_only:
+        checks.skip(NOT_CREATED, simulated.pop("register"))
     for kind, name in (simulated | of_hooks).items():
         _simulated(checks, name, facts[read_denied].get(kind), pending)
 

@@ -32,12 +32,12 @@ OBSERVER = expecting(
 ADDED = {"functions of the states", "bucket for snapshots", "canary", "project", "topic"}
 
 
-def failures(expected, deleted="", release=VERSION):
+def failures(expected, deleted="", release=VERSION, **more):
     """Return the failed checks in an account that has only the observer's resources."""
     function = fit().functions["app-observe"]
     existing = {*OBSERVER.functions} - {deleted}
     functions = {name: function if name in existing else Fact() for name in GUARD.functions}
-    facts = fit(functions=functions, schedule=Fact(), project=Fact(), topic=Fact())
+    facts = fit(functions=functions, schedule=Fact(), project=Fact(), topic=Fact(), **more)
     facts.service = Fact(
         replace(facts.service.value, described={"serviceName": "app", "desiredCount": 3})
     )
@@ -48,6 +48,16 @@ def failures(expected, deleted="", release=VERSION):
 
 def test_resources_that_the_update_creates_are_not_failures():
     assert not ADDED & failures(replace(GUARD, installed=OBSERVER.configuration)).keys()
+
+
+@pytest.mark.parametrize(
+    ("installed", "wanted", "fails"),
+    [(OBSERVER, OBSERVER, False), (OBSERVER, GUARD, False), (GUARD, GUARD, True)],
+)
+def test_an_observing_guard_is_not_expected_to_pass_roles(installed, wanted, fails):
+    denied = {"register": Fact(("iam:PassRole on role/execution is denied",))}
+    failed = failures(replace(wanted, installed=installed.configuration), denied=denied)
+    assert ("roles may be passed" in failed) is fails
 
 
 def test_an_upgrade_may_add_functions():

@@ -59,6 +59,7 @@ class Team:
         )
         print(f"$ {line}\n{ran.stdout}", flush=True)
         assert ran.returncode == code, ran.stderr
+        assert "FAIL roles" not in ran.stderr
         return " ".join(ran.stdout.split())
 
     def install(self, *, observes, code=0):

@@ -111,13 +111,13 @@ def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_out
 @pytest.mark.parametrize(
     ("shape", "faults", "said"),
     [
-        ("static", "bad:crashes@0", "has NOT settled"),
+        ("static", "bad:crashes@0", "has NOT stabilized"),
         ("static", "outage:dynamodb@70+200", "s during the deployment"),
         ("static", "outage:sns@0+400", "NO QUORUM"),
         ("static", "twins@30", "with the same member ID"),
         ("static,declared", "", "does not report its quorum status"),
         ("pool,declared", "", "does not report its quorum status"),
-        ("double", "", "has NOT settled"),
+        ("double", "", "has NOT stabilized"),
         ("each-joining", "", "would have waited"),
     ],
 )
