@@ -18,13 +18,14 @@ from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.cli.preview import fitted
 from quorumshift.config import Deployment, load
 from quorumshift.domain.cluster.health import limited_nodes
-from quorumshift.domain.data import stored_fields, to_json
+from quorumshift.domain.data import from_json, stored_fields, to_json
 from quorumshift.domain.deployment.marks import Mark, read_mark
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.handover.lock_record import LockRecord, read_lock_record
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.request.request import KEYS
+from quorumshift.guard.aws.setup_backup import SetupBackup
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.model.journals import Journal
 from quorumshift.names import Names
@@ -94,6 +95,8 @@ def test_its_files_load_with_every_value(file):
     for key, value in tables.get("raft", {}).pop("declared", {}).items():
         lines = "\n".join(value) if isinstance(value, list) else value
         assert getattr(found.raft.options, key) == lines
+    for check, values in zip(found.checks, tables.pop("checks", ()), strict=True):
+        assert {key: getattr(check, key) for key in values} == values
     for table, values in tables.items():
         loaded = getattr(found, "given_names" if table == "names" else table)
         for key, value in values.items():
@@ -125,6 +128,8 @@ def opened(key, value):
             return replace(store.load(), serial=value["serial"])
         case ["record", deployment]:
             return store.archived(deployment)
+        case ["setups"]:
+            return from_json(SetupBackup, value)
         case ["evidence", _]:
             journal = store.journal(HookResult, key)
         case ["notices"]:
