@@ -84,7 +84,7 @@ class ImageBuild(Construct):
             self,
             "Project",
             project_name=names.project,
-            description=f"Builds the {names.service} image from a commit",
+            description=f"Builds the image of {names.service} from one commit",
             role=self._role(arns, group),
             source=codebuild.Source.git_hub(
                 owner=owner,

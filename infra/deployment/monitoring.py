@@ -115,7 +115,7 @@ class NotificationTopic(Construct):
         key = kms.Key(
             self,
             "Key",
-            description=f"Encrypts messages in the SNS topic {names.topic}",
+            description=f"Messages in the topic {names.topic}",
             enable_key_rotation=True,
             removal_policy=RemovalPolicy.DESTROY,  # a topic stores no messages
         )

@@ -76,7 +76,7 @@ SAYS_SOMETHING: dict[str, Any] = {
     "CaughtError.name": "Unknown",
     "Failure.command": STATUS,
     "LimitedContract.lacks": ("member removal", "leadership transfer"),
-    "LimitedContract.name": "an API",
+    "LimitedContract.name": "a contract",
     "LimitedContract.page": "docs/blue-green/handover.md",
     "Move.pending": True,  # the repair loop goes on unless it saw that nothing is left
     "Plan.cover": "quorum",

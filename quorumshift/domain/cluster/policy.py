@@ -74,7 +74,7 @@ class Policy:
 class LimitedContract:
     """The words for messages about nodes with limited capabilities (``NodeCapabilities``)."""
 
-    name: str = "an API"
+    name: str = "a contract"
     """The name of the protocol that these nodes speak."""
     lacks: tuple[str, ...] = ("member removal", "leadership transfer")
     """The calls that are missing from it."""
