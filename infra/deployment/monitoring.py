@@ -210,7 +210,7 @@ class DeploymentAlarms(Construct):
                     ("requests", "RequestCount"),
                 )
             },
-            label="Failed requests (%)",
+            label="failed requests, percent",
             period=period,
         )
 
