@@ -347,7 +347,7 @@ def a_node_is_replaced(stage: Stage) -> None:
         _, said = stage.run(4, "replace", name)
     assert "raise the desired count to 4, and make the new task a voter" in " ".join(said.split())
     assert "transfer leadership, remove the old node's vote" in said
-    assert "cancelled; nothing was changed" in said
+    assert "nothing was changed: cancelled at the prompt" in said
     _, said = stage.run(2, "replace", name, "--yes")
     assert f"use the address instead ({address})" in said
     _, said = stage.run(2, "replace", "10.9.9.9", "--yes")
