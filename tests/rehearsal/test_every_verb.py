@@ -163,7 +163,7 @@ def users_that_are_led_to_nobody(stage: Stage) -> None:
     weights = now["DefaultActions"][0]["ForwardConfig"]["TargetGroups"]
     turned = [{**one, "Weight": 100 - one["Weight"]} for one in weights]
     for groups, says in (
-        (turned, "users      no traffic is being served: "),
+        (turned, "users      No traffic is being served: "),
         (weights, "is serving all traffic"),
     ):
         forward = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
@@ -196,7 +196,7 @@ def what_was_deployed(stage: Stage) -> None:
     page, _ = stage.run(0, "deploy", *same, "--yes", "--no-wait", "--web")
     assert page.startswith("Deployed\n")
     _, said = stage.run(2, "deploy", "--yes", "--execution-name", name)
-    assert "use a different --execution-name" in said
+    assert "choose another --execution-name" in said
     through_botocore = StepFunctionsExecutions(
         Client(lambda: stage.client("stepfunctions")), ""
     ).history(arn)
