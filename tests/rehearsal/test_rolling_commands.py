@@ -204,7 +204,7 @@ def no_file_is_needed_on_call(stage: Stage) -> None:
     assert [one["task"] for one in by_name] == [one["task"] for one in voters]
     assert stage.run(0, "status")[1] == "", "the file is what is installed"
     for verb, *rest in map(str.split, BY_NAME):
-        assert "guard 'nobody' not found" in stage.run(2, verb, "--guard", "nobody", *rest)[1]
+        assert "no guard named 'nobody'" in stage.run(2, verb, "--guard", "nobody", *rest)[1]
 
 
 def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
