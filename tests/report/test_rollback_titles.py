@@ -131,3 +131,13 @@ def test_a_real_rollback_has_one_title_and_repeats_no_digest(shape, tmp_path):
             assert " ".join(summary.split()).startswith(title)
             digests = re.findall(r"sha256:\w{12}", summary)
             assert len(digests) == len(set(digests)) == 2, summary
+
+
+@pytest.mark.extended
+def test_a_rollback_to_an_old_version_that_no_longer_starts_is_reported_as_held(tmp_path):
+    with playground("static,outside,tagged", tmp_path, "decayed@0+60#0 bad:voter@0+60") as at:
+        at.somebody_deploys()
+        at.until_ended()
+        found = at.json(0, "history")[0]
+    assert titled(found).startswith("Held while rolling back to sample:stable@sha256:2222")
+    assert "node-2 didn't recover on the old version either" in found["cause"]
