@@ -27,6 +27,7 @@ from quorumshift.guard.model.journals import Identity, Journal
 from quorumshift.guard.model.record import Record, Status, id_for
 from quorumshift.guard.model.services import (
     ServiceTasks,
+    primary_revisions,
     running_text,
     serving_revision,
     unsettled,
@@ -158,7 +159,7 @@ class FleetReader:
         """Return the reasons for which this request would be refused."""
         services = self._fleet.survey()
         deployments = self._deployments
-        revisions = {service.name: service.primary.revision for service in services}
+        revisions = primary_revisions(services)
         revisions[services[0].name] = revision
         reasons = deployments.why_unfit(services, revisions, image)
         stored = deployments.known(services)

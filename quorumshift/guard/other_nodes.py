@@ -15,7 +15,7 @@ from quorumshift.domain.text import and_list
 from quorumshift.guard.aws.images import without_pins
 from quorumshift.guard.decisions.edits import Definition, OwnSetting, merged
 from quorumshift.guard.model.actions import RegisterContents
-from quorumshift.guard.model.services import Services
+from quorumshift.guard.model.services import Services, primary_revisions
 from quorumshift.guard.model.state import State
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ class OtherNodes:
         services: Services,
         new: Definition,
     ) -> None:
-        self._revisions = {service.name: service.primary.revision for service in services}
+        self._revisions = primary_revisions(services)
         for name in state.changed(services).keys() & state.good.keys():
             self._revisions[name] = state.good[name].revision
         self._contents = {

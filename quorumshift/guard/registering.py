@@ -13,7 +13,7 @@ from quorumshift.guard.decisions import revisions
 from quorumshift.guard.decisions.requests import FOLLOW, goes_back, is_automatic
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import RegisterVersion
-from quorumshift.guard.model.services import Services
+from quorumshift.guard.model.services import Services, primary_revisions
 from quorumshift.guard.other_nodes import OtherNodes
 
 Json = dict[str, Any]
@@ -45,7 +45,7 @@ class Registrar:
             request |= {"taskDefinition": earlier, "asServed": True}
         change = register(request)
         base = self._definitions.resolve(named) if named else ""
-        wanted = _primaries(services)
+        wanted = primary_revisions(services)
         if revisions.edits_first_service(self._state, services, data.request, base):
             change |= self._for_other_nodes(change, every_node=bool(data.request.every_node))
             wanted |= change.get("beside", {})
@@ -69,7 +69,7 @@ class Registrar:
     def _for_restart(self, name: str) -> Json:
         """Return the revision that runs a service's version again, wherever its tags point now."""
         service = next(service for service in self._services if service.name == name)
-        self._refuse_unfit([service], _primaries([service]))
+        self._refuse_unfit([service], primary_revisions([service]))
         if gone := self._deployments.pinner.why_gone({name: service.version}):
             raise DeploymentRefused(
                 f"{gone}, so a replacement task could not start. Push the image again, or deploy "
@@ -83,7 +83,7 @@ class Registrar:
         """Return what somebody else deploys. That has begun, and cannot be refused: it gets
         ``"unfit"``, and then counts as a bad version."""
         updated = revisions.updated_by_tool(self._state, self._services)
-        unfit = self._deployments.why_unfit(updated, _primaries(updated))
+        unfit = self._deployments.why_unfit(updated, primary_revisions(updated))
         old, new = revisions.followed_change(self._state, self._services, automatic=automatic)
         return self._change(old, self._executor.revision(new)) | (
             {"unfit": unfit[0]} if unfit else {}
@@ -119,8 +119,3 @@ class Registrar:
     def _change(self, old: str, new: str) -> Json:
         """Describe the change from one revision (ARN) to the other."""
         return {"from": old, "to": new, "image": self._definitions.image(new), "registered": False}
-
-
-def _primaries(services: Services) -> dict[str, str]:
-    """Return the revision (ARN) that each service heads for."""
-    return {service.name: service.primary.revision for service in services}

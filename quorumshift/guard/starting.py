@@ -20,7 +20,7 @@ from quorumshift.guard.model.carried import pack
 from quorumshift.guard.model.events import Orphaned, Stopped, Updated
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import Record, id_for
-from quorumshift.guard.model.services import Services, Target
+from quorumshift.guard.model.services import Services, Target, primary_revisions
 from quorumshift.usecases.starting import Preemption, PreemptionDecision
 
 
@@ -98,7 +98,7 @@ def _update_services(
     planned: Mapping[str, Deploy | Target],
 ) -> Updated:
     """Start the planned deployments. Only a rollback may leave out a setting that ECS rejects."""
-    running = {service.name: service.primary.revision for service in services}
+    running = primary_revisions(services)
     targets: dict[str, Target] = {}
     omitted: dict[str, tuple[str, ...]] = {}
     for name, todo in planned.items():

@@ -233,11 +233,7 @@ class Cluster:
     @cached_property
     def _voters_by_zone(self) -> Counter[str]:
         """Zone → its voters, with the next new one if that can be in this zone."""
-        spares = (
-            []
-            if self.surplus
-            else [node for service in self.services for node in self._spares(service)]
-        )
+        spares = [] if self.surplus else self._all_spares()
         coming = {node.zone for node in self.learners or spares}
         return Counter([*(node.zone for node in self.live), *coming])
 
@@ -526,8 +522,7 @@ class Cluster:
     def _save_quorum(self) -> Step | None:
         """Move the votes of a majority that AWS is stopping. No gate holds this back, and no lock:
         the tasks end within two minutes."""
-        spares = (node for service in self.services for node in self._spares(service))
-        return urgent_step(self.facts, spares) if self.managed else None
+        return urgent_step(self.facts, self._all_spares()) if self.managed else None
 
     # Changes of members, if the Raft promotes by itself
 
@@ -540,7 +535,7 @@ class Cluster:
 
     def _follow_promotions(self, victim: Node | None) -> Move | None:
         """Remove the voter that is one too many, or else let a new task join."""
-        spares = [node for service in self.services for node in self._spares(service)]
+        spares = self._all_spares()
         if victim and (self.surplus or (spares and victim not in self.healthy)):
             return self._remove(victim)
         if self.gate:  # a rollback would stop an unlocked task
@@ -707,6 +702,10 @@ class Cluster:
                 node.address,
             ),
         )
+
+    def _all_spares(self) -> list[Node]:
+        """Return the tasks that could become voters, across all services."""
+        return [node for service in self.services for node in self._spares(service)]
 
     def _spares(self, service: ServiceTasks) -> list[Node]:
         """Return the service's current tasks that could get a vote, a learner first. A bad version

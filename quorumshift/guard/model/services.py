@@ -13,7 +13,7 @@ from quorumshift.domain.data import KeepsUnknownKeys
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.rules import Due
-from quorumshift.domain.text import and_list
+from quorumshift.domain.text import and_list, counted
 from quorumshift.guard.model import setups
 from quorumshift.guard.model.versions import Version, fingerprint
 
@@ -309,6 +309,11 @@ def primary_by_service(services: Iterable[ServiceState]) -> dict[str, Target]:
     return {service.name: service.primary for service in services}
 
 
+def primary_revisions(services: Services) -> dict[str, str]:
+    """Return the task definition ARN of each service's primary deployment."""
+    return {service.name: service.primary.revision for service in services}
+
+
 def versions_of(services: Services) -> dict[str, Version]:
     """Return the version that each service is heading for."""
     return {service.name: service.version for service in services}
@@ -378,10 +383,8 @@ def running_text(services: Services, healthy: Collection[str] | None) -> str:
         return f"{revision} at {digest[:19]}" if digest and not shared else revision
 
     counts = sorted(Counter(map(name, versions)).items())
-    counted = [
-        f"{version} ({count} {'task' if count == 1 else 'tasks'})" for version, count in counts
-    ]
-    return f"Now running: {and_list(counted)}{shared}" if counts else "No healthy tasks are running"
+    listed = [f"{version} ({counted(count, 'task')})" for version, count in counts]
+    return f"Now running: {and_list(listed)}{shared}" if counts else "No healthy tasks are running"
 
 
 def copies_text(services: Services, copies: Collection[str]) -> str:
