@@ -101,6 +101,6 @@ def test_where_nothing_else_comes_it_is_not_said_that_nothing_was_started(
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         assert action.main() == ExitCode.BROKEN
     summary = (runner / "summary").read_text()
-    assert "printed nothing for start-execution" in summary
+    assert "reported success for start-execution but printed nothing" in summary
     assert "Could not confirm whether the execution started." in summary
     assert f"quorumshift stop {EXECUTION.rpartition(':')[2]}" in summary

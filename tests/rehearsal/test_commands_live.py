@@ -212,7 +212,7 @@ def test_history_lists_the_newest_first(
     code, page, _ = run(service, capsys, "history", "--limit", "2")
     head, *rows = page.splitlines()
     assert code == 0
-    assert head.split() == ["started", "outcome", "revision", "took", "asked", "by", "execution"]
+    assert head.split() == ["started", "outcome", "revision", "took", "started", "by", "execution"]
     assert [row.split()[-1] for row in rows] == ["three", "two"]
     assert all("Rolled back" in row and "app:2" in row for row in rows)
     records = fitting("history", run(service, capsys, "history", "--output", "json")[1])
