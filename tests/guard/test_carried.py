@@ -35,13 +35,19 @@ def test_each_state_stores_only_the_large_parts_that_it_has_changed():
     assert last_cache(json.loads(json.dumps(data | {"rollback": {"poll": packed}}))) == last
 
 
-@rows("count, owner, images", {"nine services": (9, None, 1), "ten": (10, "s0", 0)})
-def test_a_large_cluster_stores_equal_images_once(count, owner, images):
+@rows("count, owner, has_images", {"nine services": (9, None, True), "ten": (10, "s0", False)})
+def test_a_large_cluster_stores_equal_images_once(count, owner, has_images):
     packed = pack(cache_of(count), {}, "deployment")["cache"]
     for key in ("versions", "tried", "withdrawn"):
         second = packed["record"][key]["s1"]
-        assert (second.get("imagesOf"), len(second["images"])) == (owner, images)
+        assert (second.get("imagesOf"), "images" in second) == (owner, has_images)
     assert last_cache({"deployment": {"cache": packed}}) == cache_of(count)
+
+
+def test_the_empty_image_list_that_release_0_5_stored_is_ignored():
+    packed = pack(cache_of(10), {}, "deployment")
+    packed["cache"]["record"]["versions"]["s1"]["images"] = []
+    assert last_cache({"deployment": packed}) == cache_of(10)
 
 
 def test_an_older_command_finds_a_whole_record_or_a_finished_one():

@@ -81,9 +81,10 @@ def _share_images(versions: Json) -> Json:
     shared = {}
     for service, version in versions.items():
         owner = owners.setdefault(str(version["images"]), service)
-        shared[service] = (
-            version if owner == service else {**version, "images": [], _IMAGES_OF: owner}
-        )
+        shared[service] = dict(version)
+        if owner != service:
+            del shared[service]["images"]
+            shared[service][_IMAGES_OF] = owner
     return shared
 
 
