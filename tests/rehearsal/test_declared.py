@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -81,6 +82,11 @@ def test_without_the_guard_the_quorum_is_lost(server, shape):
     assert kept(guarded) == ("Deployed", 0, 0)
 
 
+def logged_at(logs, message):
+    """Return the timestamps at which OpenSearch logged a message."""
+    return re.findall(rf"(?m)^\[([^]]+)\].*\] {message}(?:$|,| \.\.\.)", "\n".join(logs))
+
+
 @pytest.mark.slow
 def test_opensearch_is_upgraded_from_2_19_while_indexes_are_created():
     old = SERVERS / "opensearch-2.19.1/bin/opensearch"
@@ -91,7 +97,10 @@ def test_opensearch_is_upgraded_from_2_19_while_indexes_are_created():
     assert kept(result) == ("Deployed", 0, 0)
     logs = [one.read_text() for one in sorted(Path(result["logs"], "tasks").glob("*.log"))]
     assert ["version[2.19.1" in one for one in logs] == [True] * 3 + [False] * 3
-    assert "".join(logs).count("creating index") > 2
+    first_new_started = min(logged_at(logs[3:], "started"))
+    last_old_stopped = max(logged_at(logs[:3], "stopping"))
+    created = logged_at(logs, "creating index")
+    assert any(first_new_started < at < last_old_stopped for at in created), created
 
 
 @pytest.mark.slow

@@ -34,7 +34,8 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
 
 _PORT, _INDEX = 9200, "keys"
-_INDEX_SECONDS = 30
+_INDEX_SECONDS = 10
+"""Every other period gets a new index. A fast upgrade runs mixed versions for only 30 seconds."""
 _ANY_DISK = {"cluster.routing.allocation.disk.threshold_enabled": "false"}
 _JVM = (
     "-Xms256m -Xmx256m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -XX:-UseG1GC -XX:+UseSerialGC "
