@@ -35,7 +35,8 @@ if TYPE_CHECKING:
 
 _PORT, _INDEX = 9200, "keys"
 _INDEX_SECONDS = 10
-"""Every other period gets a new index. A fast upgrade runs mixed versions for only 30 seconds."""
+"""The load alternates between the original index and a new one at this interval. Keep it short, so
+that even a fast upgrade creates an index while old and new nodes are both running."""
 _ANY_DISK = {"cluster.routing.allocation.disk.threshold_enabled": "false"}
 _JVM = (
     "-Xms256m -Xmx256m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -XX:-UseG1GC -XX:+UseSerialGC "
