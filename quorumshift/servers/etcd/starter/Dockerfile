@@ -1,5 +1,5 @@
 # Unmodified etcd, started by quorumshift's launcher. To upgrade, change this tag.
-FROM gcr.io/etcd-development/etcd:v3.5.35 AS etcd
+FROM gcr.io/etcd-development/etcd:v3.5.37 AS etcd
 
 # The launcher needs Python 3.11 or later, and openssl for TLS.
 FROM public.ecr.aws/docker/library/python:3.13-slim
