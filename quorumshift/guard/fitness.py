@@ -222,7 +222,7 @@ def _judge_disk(kind: ServerKind, rejoins: bool | None, definition: Json, node: 
     if not kind.full_capabilities.removal:
         problem = "there is no persistent volume, so a replaced node rejoins with an empty disk"
         other = f"raft.{kind.name}.empty_disk = true if the server officially supports this"
-    fix = f"store the data on a persistent volume such as EFS, or set {other}"
+    fix = f"store the data on a persistent volume that your server supports, or set {other}"
     return Finding("disk", f"{problem}, which can lose committed writes", fix)
 
 

@@ -159,3 +159,9 @@ def test_doctor_names_a_server_that_cannot_be_read():
     mute = (replace(one, raft_id=None, report=None, role=RaftRole.NON_MEMBER) for one in seen.nodes)
     found = raft_fails(replace(seen, nodes=tuple(mute), membership=Membership.UNKNOWN))
     assert found["server"] == "no task responded to etcd requests on port 2379"
+
+
+def test_efs_is_not_recommended_for_nats():
+    findings = judge(replace(STATIC, dialect="nats"), {"desiredCount": 1}, DEFINITION)
+    (fix,) = (finding.fix for finding in findings if "persistent volume" in finding.fix)
+    assert "EFS" not in fix
