@@ -24,7 +24,7 @@ from tests.crash.faults import read
 from tests.crash.functions import Clock
 from tests.crash.scripted import B1, B2, B3, G1
 from tests.report.matching import fitting
-from tests.usecases.test_recovering import MemoryRestart, MemorySnapshots
+from tests.usecases.recovery import MemoryRestart, MemorySnapshots
 
 pytestmark = pytest.mark.extended
 

@@ -26,7 +26,7 @@ from tests.crash.scripted import B1, B2, B3, BLUE, DENIED, DEPLOYMENT, G1, IMAGE
 from tests.crash.source import SOURCE
 from tests.sample import DEFINITION, DIGEST, EXECUTION, REPOSITORY
 from tests.tasks.conftest import BY_ECS
-from tests.usecases.test_recovering import MemorySnapshots
+from tests.usecases.recovery import MemorySnapshots
 
 OLD, NEW = f"{DEFINITION}11", f"{DEFINITION}12"
 
