@@ -278,8 +278,9 @@ class OperatingAlarms(Construct):
         unguarded = self._add(
             "Unguarded",
             names.unguarded,
-            "quorumshift cannot protect the cluster's quorum. Run `quorumshift status` and "
-            "`quorumshift doctor` to find the cause. If this alarm has no data, the "
+            "The cluster has lost its quorum, or quorumshift cannot protect it. "
+            "Run `quorumshift status` and `quorumshift doctor` to find the cause. "
+            "If this alarm has no data, the "
             f"{names.function(KEEP)} function is not running, so check its logs and the "
             f"{names.reconciler} schedule. Existing locks last for at least half of "
             "raft.lock_minutes after the function stops.",

@@ -2,7 +2,8 @@
 
 Here each is read by the program's own parser. What a reader types first is run word for word in
 tests/wheels/test_readme.py, and the commands of docs/reference/operations.md against a
-deployed service in tests/rehearsal/test_every_verb.py.
+deployed service in tests/rehearsal/test_every_verb.py. test_recipes.py checks the effect of the
+on-call pages' commands.
 """
 
 from __future__ import annotations
