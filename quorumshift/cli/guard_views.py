@@ -54,7 +54,7 @@ from quorumshift.guard.decisions.revisions import changing, edits_first_service,
 from quorumshift.guard.model.actions import Overrule
 from quorumshift.guard.other_nodes import OtherNodes
 from quorumshift.report import guard_plan as plan
-from quorumshift.report.answers import FOLLOW_IT
+from quorumshift.report.answers import advice_to_follow
 from quorumshift.report.guard_view import MARK
 from quorumshift.report.nodes import NodeRow, count_line, node_rows
 from quorumshift.report.pages import preview_page
@@ -167,7 +167,7 @@ class GuardViews(Views):
         running = found["execution"]
         if running and record and "nextCommand" in found and running["deployment"] != record.id:
             del found["nextCommand"]  # somebody is ending the hold
-            found["next"] = FOLLOW_IT
+            found["next"] = advice_to_follow(found)
         if unblock := table(running or {}, MARK).get("unblock"):
             found.setdefault("next", unblock)
         if unlock := self._unlock:

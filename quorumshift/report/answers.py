@@ -11,13 +11,11 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.data import from_json, table
 from quorumshift.domain.observing import NOT_GUARDED
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
-from quorumshift.domain.text import nodes_are
+from quorumshift.domain.text import and_list, nodes_are
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.report.reading import is_declared
 
 Status = Mapping[str, Any]
-
-FOLLOW_IT = "nothing to do; follow the deployment with `quorumshift watch`"
 
 
 def answers(found: Status) -> dict[str, Any]:
@@ -75,6 +73,28 @@ def answer_rows(found: Status) -> list[tuple[str, str]]:
     return [("unlocked", unlock), *rows] if unlock else rows
 
 
+def advice_to_follow(found: Status) -> str:
+    """Return the advice for a running execution that doesn't need a command from the operator."""
+    return f"{_advice_while_deploying(found)}; follow the deployment with `quorumshift watch`"
+
+
+def _advice_while_deploying(found: Status) -> str:
+    """Point out any voter that is down. A single poll can't tell a restart from a failure."""
+    cluster = table(found, "cluster")
+    evidence = table(cluster, "evidence")
+    names = {node["address"]: node.get("stableName") for node in found.get("nodes") or ()}
+    down = sorted(names.get(address) or address for address in evidence.get("unhealthy") or ())
+    if down:
+        condition = "it doesn't recover" if len(down) == 1 else "they don't recover"
+        return (
+            f"leave the other tasks running, and check the logs for {and_list(down)} if {condition}"
+        )
+    # Without a leader, no voter is listed as unhealthy. Nor is a declared node that has no task.
+    if cluster.get("decision") != Decision.PROCEED:
+        return "leave all tasks running, and check the node logs if the cluster stays unhealthy"
+    return "nothing to do"
+
+
 def _next(found: Status, quorum: bool | None) -> str:
     """The most urgent thing first."""
     execution, deployment = table(found, "execution"), table(found, "deployment")
@@ -87,11 +107,11 @@ def _next(found: Status, quorum: bool | None) -> str:
     if deployment.get("waits"):
         return "run `quorumshift approve` or `quorumshift reject`"
     if execution:
-        return FOLLOW_IT
+        return advice_to_follow(found)
     if found.get("gaps"):
         return str(found["gaps"][0]["fix"])
     if deployment:
-        return "nothing to do; a deployment is in progress"
+        return f"{_advice_while_deploying(found)}; a deployment is in progress"
     if found["cluster"].get("decision") != Decision.PROCEED:
         return "run `quorumshift verify`, and do not deploy until it passes"
     if table(found, "due").get("rule"):
