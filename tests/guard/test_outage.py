@@ -58,6 +58,24 @@ def test_an_outage_is_when_no_majority_answers():
     assert (found(BEGUN, **TWO).of_old_nodes, found(BEGUN, **STALLED).of_old_nodes) == (True, False)
 
 
+@pytest.mark.parametrize(
+    "nodes",
+    [{**STALLED, "n2": DOWN}, TWO, SAID],
+    ids=["only the followers respond", "only the leader responds", "only one follower responds"],
+)
+def test_a_confirmed_member_list_rules_out_an_outage(nodes):
+    assert found(**nodes, cluster=LOCAL)
+    confirmed = observation(WAITS, **nodes, cluster={"membership": Membership.CONFIRMED})
+    assert outage(confirmed.facts.observation, confirmed.tasks) is None
+    assert known_broken(confirmed.facts.observation, confirmed.services) == []
+    assert "A quorum confirmed the member list" in confirmed.health
+
+
+def test_a_node_that_confirms_its_own_separate_cluster_does_not_hide_an_outage():
+    down = found(n1=OUTSIDE, n2=OUTSIDE, cluster={"membership": Membership.CONFIRMED})
+    assert down.mute == ("s1", "s2")
+
+
 def test_or_nobody_leads():
     assert found(n0=ALONE, n1=ALONE) is None
     assert found(**STALLED) == Outage(("s0", "s1", "s2"), (), ("s0", "s1"), leaderless=True)

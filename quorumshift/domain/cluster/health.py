@@ -82,7 +82,8 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
         )
         return ClusterHealth(term, None, why_leaderless, (), {})
     if not claims:
-        return ClusterHealth(term, None, _no_leader(members, term), (), {})
+        why_leaderless = _explain_unreachable_voters(observation) or _no_leader(members, term)
+        return ClusterHealth(term, None, why_leaderless, (), {})
     leader = claims[0]
     voters = observation.voters
     followers = [node for node in voters if _follows(node, leader, term)]
@@ -208,6 +209,17 @@ def never_confirmable(
 def foreign_nodes_text(nodes: Iterable[Node]) -> str:
     """Which of these nodes belong to another cluster, and what to do; empty: none."""
     return ", ".join(f"{node.address} {node.other_cluster}" for node in nodes if node.other_cluster)
+
+
+def _explain_unreachable_voters(observation: ClusterObservation) -> str:
+    """Name the unreachable voters of a cluster with a proven quorum, or return an empty string."""
+    unreachable = [node.address for node in observation.voters if node.report is None]
+    if not (unreachable and observation.has_proven_quorum):
+        return ""
+    return (
+        f"A quorum confirmed the member list, but {comma_list(unreachable)} did not respond, so "
+        "the leader cannot be verified."
+    )
 
 
 def _no_leader(members: Sequence[Node], term: int) -> str:
@@ -402,7 +414,7 @@ def _judge_voters(
     if not voters:
         return Decision.ABORT, ("The member list has no voters. Restore the cluster first.",)
     if health.leader is None:
-        return _judge_without_leader(voters, health)
+        return _judge_without_leader(observation, health)
     reasons = []
     if len(voters) < policy.minimum_voters:
         count = "1 voter" if len(voters) == 1 else f"{len(voters)} voters"
@@ -429,11 +441,14 @@ def _judge_voters(
 
 
 def _judge_without_leader(
-    voters: Sequence[Node], health: ClusterHealth
+    observation: ClusterObservation, health: ClusterHealth
 ) -> tuple[Decision, tuple[str, ...]]:
+    voters = observation.voters
     unreachable = [node.address for node in voters if node.report is None]
     if len(voters) - len(unreachable) >= quorum(len(voters)):
         return Decision.WAIT, (health.why_leaderless,)
+    if why := _explain_unreachable_voters(observation):
+        return Decision.ABORT, (f"{why} Check the network path to those voters, then try again.",)
     text = (
         f"{len(unreachable)} of {len(voters)} voters did not respond ({comma_list(unreachable)}), "
         f"so there is no quorum ({quorum(len(voters))} required). Restore those voters, then try "

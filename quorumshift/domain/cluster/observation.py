@@ -297,6 +297,19 @@ class ClusterObservation:
         return self.membership in (Membership.LOCAL, Membership.UNKNOWN)
 
     @property
+    def has_proven_quorum(self) -> bool:
+        """Whether a quorum has just confirmed the member list, however few nodes responded.
+
+        A node that has bootstrapped a separate cluster also confirms its own list, and an adapter
+        can't recognize that while the others are down. So the list must have enough voters.
+        """
+        return (
+            self.membership is Membership.CONFIRMED
+            and len(self.voters) >= quorum(self.desired_voters)
+            and any(node.report for node in self.nodes)
+        )
+
+    @property
     def declared(self) -> bool:
         """Whether only the nodes' readiness is known, and no quorum."""
         return self.membership is Membership.DECLARED

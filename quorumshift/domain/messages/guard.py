@@ -72,6 +72,8 @@ class GuardSender:
         if evidence.get("leader") and isinstance(spare, int) and spare >= 0:
             counted = f"{healthy} of {voters} voters healthy ({healthy - spare} required)."
             return replace(self, serves=f"The cluster is available. {health or counted}")
+        if evidence.get("membership") == Membership.CONFIRMED and not evidence.get("leader"):
+            return replace(self, serves="The cluster has a quorum, but its health is unknown.")
         return replace(self, serves="The cluster may be DOWN: no leader is confirmed by a quorum.")
 
     def addresses(self, text: str) -> str:

@@ -52,6 +52,11 @@ def next_step(observation: Observation, limits: Limits) -> str:
         return ""
     if observation.unlock:
         return _advice_while_unlocked(observation, limits)
+    if names := unreachable_despite_quorum(observation, limits):
+        return (
+            "leave all tasks running and check the network path from the guard's Lambda functions "
+            f"to {and_list(names)}, including security groups and network ACLs"
+        )
     record = _open_or_held_record(observation)
     watch = observation.state.watch if observation.state.has_failed_late and not record else None
     if watch and not watch.no_way_back:
@@ -81,6 +86,19 @@ def next_step(observation: Observation, limits: Limits) -> str:
         _after_failure(f"{first}deploy a fix with your usual tool", watch)
         if watch
         else _advice_if_never_spare(observation, limits) or _advice_if_absent(observation)
+    )
+
+
+def unreachable_despite_quorum(observation: Observation, limits: Limits) -> list[str]:
+    """Return the unreachable nodes that keep the guard from verifying a working cluster's leader.
+    They include the leader or part of its majority, so at least one of them must be healthy."""
+    facts = observation.facts
+    if facts.health.leader or not facts.observation.has_proven_quorum:
+        return []
+    return sorted(
+        _node_name(node, observation)
+        for node in observation.nodes
+        if node.task and not (node.report or limits.is_removed(node))
     )
 
 
@@ -203,8 +221,14 @@ def before_all(observation: Observation, limits: Limits) -> str:
         "another"
     )
     is_one_of_several = len(broken) == 1 < len(current_outage.waiting)
+    condition = "if the pending deployment is the fix"
+    if not (observation.responding or current_outage.leaderless):
+        condition = (
+            "check whether your clients can use the cluster, because the guard cannot read any "
+            "node's status. Only if they confirm an outage and the pending deployment is the fix"
+        )
     return (
-        f"if the pending deployment is the fix, run `quorumshift unlock {' '.join(broken)}`. The "
+        f"{condition}, run `quorumshift unlock {' '.join(broken)}`. The "
         f"command shows what could be lost and asks for confirmation{rest * is_one_of_several}"
     )
 

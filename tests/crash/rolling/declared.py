@@ -44,6 +44,8 @@ class Server:
     def state(self, address, reports):
         """``reports``: of the nodes that Raft could be asked about."""
         world = self.world
+        if address in world.unreachable:
+            return None
         runs = any(one.running and one.address == address for one in world.service.tasks)
         node = world.cluster.at(address)
         runs = runs and not (node and not node.up)  # one that hangs says nothing

@@ -1,12 +1,17 @@
-"""Incidents in which the old version, or just one of a change's values, is the broken part.
+"""Incidents caused by the old version, one of a change's values, or the guard's network.
 
 Each kind configures the whole scenario, wherever it appears in the schedule:
 
+- ``anonymous``: as with ZooKeeper, the guard learns who leads only from the leader itself.
 - ``decayed``: the old tasks keep running, but any task of the old version that starts has flaw
   ``#`` of ``OLD_VERSION_FLAWS``. A voter fails after the given number of seconds.
+- ``leader``: voter ``#`` is the first leader.
 - ``shift``: ``hang``, ``cut`` and ``drain`` begin at voter ``#`` instead of the first one.
 - ``values``: the first deployment only sets an environment variable. The first ``#`` services get
   a value that works. The others get another value, which is what a ``bad:`` fault applies to.
+
+``unreachable`` is a timed fault. For the given number of seconds, the guard can't reach one voter's
+task, which stays healthy. ``#0`` is the leader, and higher numbers are followers.
 """
 
 import random
@@ -14,7 +19,9 @@ import random
 from tests.crash.faults import Fault, Schedule
 from tests.crash.rolling.scheduler import CRASHES, CRASHES_AS_VOTER, HANGS_AS_VOTER, NEVER_JOINS
 
-DECAYED, SHIFT, VALUES = SETUPS = ("decayed", "shift", "values")
+SETUPS = ("anonymous", "decayed", "leader", "shift", "values")
+ANONYMOUS, DECAYED, LEADER, SHIFT, VALUES = SETUPS
+UNREACHABLE = "unreachable"
 OLD_VERSION_FLAWS = (CRASHES, NEVER_JOINS, CRASHES_AS_VOTER, HANGS_AS_VOTER)
 GOOD_VALUE, OTHER_VALUE = "2g", "8g"
 
@@ -34,3 +41,16 @@ def incident(dice: random.Random, size: int, engine: str) -> Schedule:
         ((decayed, down), (decayed, down), (decayed, bad), (values, bad), (decayed, values, bad))
     )
     return (*faults, *tool, pace)
+
+
+def unreachable_node(dice: random.Random, size: int) -> Schedule:
+    """Generate a deployment of a good or bad version while the guard can't reach a healthy node."""
+    at = dice.choice((0, 0, round(dice.uniform(0, 600), 1)))
+    node = dice.choice((0, dice.randrange(size)))
+    unreachable = Fault(UNREACHABLE, at, dice.choice((600, 1800)), node)
+    server = dice.choice(((), (Fault(ANONYMOUS, 0),)))
+    version = dice.choice(((), (Fault(dice.choice(OLD_VERSION_FLAWS), 0, 200),)))
+    tool = dice.choice(((), (Fault("chain", 0, 20),)))
+    leader = Fault(LEADER, 0, which=dice.randrange(size))
+    pace = Fault("pace", 0, dice.choice((60, 120)))
+    return (leader, unreachable, *server, *version, *tool, pace)

@@ -98,7 +98,7 @@ TWINS, RETIRE, DRAIN = "twins", "retire", "drain"
 NO_TABLE = "outage:dynamodb"
 HANG, CUT, FLAKY, LATE = _OF_SICK_DAYS = ("hang", "cut", "flaky", "late")
 KINDS = (*BAD, BREAKER, UPDATE, REVERT, TWINS, RETIRE, DRAIN, CHECKS, CLOSED, NO_TABLE)
-KINDS += (*_OF_SICK_DAYS, *everyday.SETUPS, *everyday.DEEDS)
+KINDS += (*_OF_SICK_DAYS, *everyday.SETUPS, *everyday.DEEDS, incidents.UNREACHABLE)
 """Further faults. ``bad:``: tasks of the new version that start from then on crash, never join,
 make the alarm fire, fail the check, or crash or hang so many seconds after they got a vote.
 ``update``: somebody deploys a third revision. ``twins``: the same, at ECS's default percentages.
@@ -158,6 +158,7 @@ class RollingDeeds(Deeds):
         self.deadlines: dict[str, float] = {}
         self.reverted = False
         """Whether the team or ECS has been made to go back."""
+        self.new_node_was_unreachable = False
 
     def do(self, fault: Fault) -> None:
         """Now."""
@@ -180,6 +181,8 @@ class RollingDeeds(Deeds):
                 self._drain(task, fault.seconds)
         elif fault.kind in (HANG, CUT):
             self._sicken(fault)
+        elif fault.kind == incidents.UNREACHABLE:
+            self._make_unreachable(fault)
         elif fault.kind == FLAKY:
             world.dice = random.Random(fault.which)
         elif fault.kind == "stop:deployment":
@@ -226,6 +229,18 @@ class RollingDeeds(Deeds):
         service.touch()
         self._note_losses(before)
 
+    def _make_unreachable(self, fault: Fault) -> None:
+        cluster, unreachable = self._cluster, self._world.unreachable
+        healthy = [node for node in cluster.voters() if node.up]
+        healthy.sort(key=lambda node: node.raft_id != cluster.leader)
+        if healthy:
+            address = healthy[fault.which % len(healthy)].address
+            unreachable.add(address)
+            self.new_node_was_unreachable |= any(
+                task.address == address and task.set.made >= BEGAN for task in self._service.tasks
+            )
+            self._hub.after(fault.seconds, lambda: unreachable.discard(address))
+
     def _retire(self, tasks: list[Task], seconds: float) -> None:
         """AWS Health delivers durably, so even a deaf guard gets the notice."""
         date, names = self._hub.now + seconds, sorted({task.set.group for task in tasks})
@@ -264,6 +279,8 @@ class RollingWorld(World):
         """Whether the team's script has timed out."""
         self._script: Iterator[float] | None = None
         self.dice: random.Random | None = None
+        self.unreachable: set[str] = set()
+        """The addresses of the healthy tasks that don't respond to the guard's polls."""
         closed = (one for one in schedule if one.kind == CLOSED)
         self.freezes = [(BEGAN + one.at, BEGAN + one.at + one.seconds) for one in closed]
         self.updates: list[tuple[str, str]] = []
@@ -280,6 +297,8 @@ class RollingWorld(World):
             self.service.digests = dict.fromkeys(self.service.made, DIGEST)
         self.service.renews = "stingy" not in how and everyday.EXPIRE not in self.setup
         self.service.revives = everyday.REVIVE in self.setup
+        if leader := self.setup.get(incidents.LEADER):
+            self.cluster.leader = self.cluster.voters()[leader.which].raft_id
         if decayed := self.setup.get(incidents.DECAYED):
             self.service.bad[DIGEST] = incidents.OLD_VERSION_FLAWS[decayed.which]
             self.service.votes_for = decayed.seconds
@@ -525,14 +544,26 @@ class RollingWorld(World):
         return registry.engine(ROLLING).raft(self, raft)  # it reads only the settings
 
     def _observe(self, addresses: Sequence[str]) -> RaftView:
+        view = self._query_nodes(addresses)
+        if incidents.ANONYMOUS not in self.setup or self.server:
+            return view
+        responding = {report.raft_id for report in view.reports.values()}
+        reports = {
+            address: report if report.leader in responding else replace(report, leader=None)
+            for address, report in view.reports.items()
+        }
+        return replace(view, reports=reports)
+
+    def _query_nodes(self, addresses: Sequence[str]) -> RaftView:
         """Static members are listed by DNS name, and answer at it too."""
         lost = {one for one in addresses if self.dice and self.dice.random() < LOST_REPLIES}
-        addresses = [one for one in addresses if one not in lost]
+        addresses = [one for one in addresses if one not in lost | self.unreachable]
         if not self._shape.static:
             return super()._observe(addresses)
         nodes = self.service.nodes
         at = {f"{name}.sample.local": node.address for name, node in nodes.items()}
         names = {node.raft_id: f"{name}.sample.local" for name, node in nodes.items()}
+        addresses = [one for one in addresses if at.get(one) not in self.unreachable]
         view = self.raft.observe([at.get(one, one) for one in addresses])
         asked = {one: view.reports.get(at.get(one, one)) for one in addresses}
         return replace(

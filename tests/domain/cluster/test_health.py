@@ -193,6 +193,13 @@ def test_the_evidence_is_the_same_in_any_order_of_the_nodes() -> None:
     assert assess(turned, Policy()).evidence == assess(seen, Policy()).evidence
 
 
+def test_an_inferred_member_list_does_not_prove_a_quorum() -> None:
+    seen = replace(fleet(3, 0, silent="b2 b3"), membership=Membership.INFERRED)
+    verdict = assess(seen, Policy(allow_inferred=True))
+    assert verdict.decision is Decision.ABORT
+    assert "there is no quorum (2 required)" in verdict.sentence
+
+
 def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
     seen = fleet(3, 0)
     nodes = tuple(replace(node, stopping=True) for node in seen.nodes)
@@ -204,7 +211,8 @@ def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
     ("seen", "minimum", "decision", "says"),
     [
         (replace(fleet(2, 0), membership=Membership.LOCAL), 3, Decision.WAIT, "may be out of date"),
-        (fleet(3, 0, silent="b3", leader=""), 3, Decision.WAIT, "an election is in progress"),
+        (fleet(3, 0, leader=""), 3, Decision.WAIT, "an election is in progress"),
+        (fleet(3, 0, silent="b3", leader=""), 3, Decision.WAIT, "b3 did not respond"),
         (fleet(5, 0, behind="b4 b5"), 3, Decision.WAIT, "2 of 5 voters are unhealthy"),
         (fleet(5, 0, silent="b4 b5"), 3, Decision.ABORT, "Restore them"),
         (fleet(3, 0, behind="b3"), 5, Decision.ABORT, "raft.minimum_voters is 5"),

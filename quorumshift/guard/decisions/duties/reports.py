@@ -19,7 +19,12 @@ from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import reminders
 from quorumshift.guard.decisions.absences import crashing
-from quorumshift.guard.decisions.advice import next_step, outage_of, what_to_do
+from quorumshift.guard.decisions.advice import (
+    next_step,
+    outage_of,
+    unreachable_despite_quorum,
+    what_to_do,
+)
 from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
 from quorumshift.guard.decisions.outage import lacks_quorum
 from quorumshift.guard.decisions.unblocking import RESTART_SECONDS, stays_unready
@@ -183,7 +188,8 @@ def report_health(known: Knowledge) -> Plan | None:
     runs must see the same. One that keeps crashing does not count while it is up."""
     observation = known.observation
     cluster = observation.facts.observation
-    if not observation.facts.known or cluster.unsupported or outage_of(observation, known.limits):
+    can_report = observation.facts.known or unreachable_despite_quorum(observation, known.limits)
+    if not can_report or cluster.unsupported or outage_of(observation, known.limits):
         return None  # another message says that
     last = known.reported_health or Reported()
     healthy = tuple(sorted(observation.healthy_tasks))
