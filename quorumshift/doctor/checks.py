@@ -53,6 +53,7 @@ class Check:
     ``commands``: lines for a shell that do it, if that is all it takes.
     ``terraform``: the same for Terraform's code, which would otherwise undo it.
     ``containers``: container definitions to add to the task definition, each as JSON.
+    ``configuration``: lines to paste into ``quorumshift.toml``.
     """
 
     name: str
@@ -62,6 +63,7 @@ class Check:
     commands: tuple[str, ...] = ()
     terraform: tuple[str, ...] = ()
     containers: tuple[str, ...] = ()
+    configuration: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,9 +136,18 @@ class Checklist:
         """Add an OK."""
         self._checks.append(Check(name, CheckState.OK, seen))
 
-    def fail(self, name: str, seen: str, fix: str, paste: Paste = ((), ())) -> None:
+    def fail(
+        self,
+        name: str,
+        seen: str,
+        fix: str,
+        paste: Paste = ((), ()),
+        configuration: tuple[str, ...] = (),
+    ) -> None:
         """Add a FAIL."""
-        self._checks.append(Check(name, CheckState.FAIL, seen, fix, *paste))
+        self._checks.append(
+            Check(name, CheckState.FAIL, seen, fix, *paste, configuration=configuration)
+        )
 
     def skip(self, why: str, *names: str) -> None:
         """Add a SKIP for each of these names."""

@@ -16,8 +16,9 @@ _UNCHECKED = {
     "elasticsearch": _UNREPLICATED_INDEX,
     "hazelcast": "the CP subsystem's quorum, or that every data structure has a backup",
     "kafka": (
-        "that each topic has more replicas than min.insync.replicas, or that a controller-only "
-        "node is ready. The spare container's result can be two minutes old"
+        "that each topic has more replicas than min.insync.replicas, that a broker's advertised "
+        "address works, or that a controller-only node is ready. The spare container's result can "
+        "be two minutes old"
     ),
     "keycloak": (
         "that a node has joined the cache cluster, that the caches have rebalanced, or that two "

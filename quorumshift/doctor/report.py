@@ -125,6 +125,7 @@ def _check(check: Check) -> list[str]:
         "run": check.commands,
         "or in Terraform": check.terraform,
         "in containerDefinitions": ",\n".join(check.containers).splitlines(),
+        "in quorumshift.toml": check.configuration,
     }
     for title, some in pastes.items():
         indent = " " * len(head)

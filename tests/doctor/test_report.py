@@ -70,7 +70,10 @@ def test_the_document_counts_and_holds_every_check() -> None:
     assert document["state"] == "ng"
     assert document["counts"] == {"ok": 1, "skip": 3, "ng": 1}
     first = document["groups"][1]["checks"][0]
-    assert first.keys() == {"name", "state", "seen", "fix", "commands", "terraform", "containers"}
+    assert first.keys() == {
+        *("name", "state", "seen", "fix"),
+        *("commands", "terraform", "containers", "configuration"),
+    }
     assert len(document["groups"][1]["checks"]) == 4
 
 

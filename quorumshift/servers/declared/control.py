@@ -123,14 +123,13 @@ class DeclaredNodes:
             ready = self.read("members", address)
         if not ready.yes:
             return _Said(Report(address, 0, None, 0, 0, complaint=f"is not ready: {ready.text}"))
-        leads = (
-            self.ask("leader", address).yes
-            if table.leader
-            else table.leader_container in task.healthy
-        )
+        leader = self.ask("leader", address)
+        leads = leader.yes if table.leader else table.leader_container in task.healthy
         report = Report(address, 0, address if leads else None, 0, 0)
         if may_stop:
             report = self._before_release(report, task, every)
+        if table.handover and not leader.came:  # it would be stopped without a handover
+            report = replace(report, needed=f"may be the leader: {leader.text}")
         return _Said(report, ready.value if table.members else None)
 
     def _before_release(self, report: Report, task: Task, every: Sequence[Task]) -> Report:

@@ -22,6 +22,7 @@ from quorumshift.domain.text import and_list
 from quorumshift.servers.declared.config import PAGE, QUESTIONS, Declaration
 from quorumshift.servers.declared.control import Answer, DeclaredNodes
 from quorumshift.servers.declared.members import SINGLE_LEADER, rival_leaders, strays
+from quorumshift.servers.declared.only_copy import BROKEN_EXPRESSION, find_broken_keys, rewrite_key
 from quorumshift.servers.declared.questions import Question
 from quorumshift.servers.declared.upgrades import why_spare_is_outdated
 
@@ -87,8 +88,9 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
 
 @check("deployment")
 def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Warn about what the preset can't verify, and about server settings that it doesn't fit."""
+    """Report what the preset can't verify, and server settings that it doesn't fit."""
     raft, table = expected.raft, expected.raft.options
+    _flag_broken_checks(checks, table, expected.redeploy)
     if limits := limits_of_preset(table.server):
         checks.warn("preset limits", limits, "see `quorumshift manual any-server#presets`")
     if definition := facts[read_definition].value:
@@ -102,6 +104,18 @@ def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         )
         for mismatch in mismatches(keys, definition.containers):
             checks.warn(*mismatch)
+
+
+def _flag_broken_checks(checks: Checklist, table: Declaration, next_step: str) -> None:
+    if keys := find_broken_keys(table):
+        checks.fail(
+            "only copy of a shard",
+            f"the expression {BROKEN_EXPRESSION} never matches, so the guard can stop a node that "
+            "holds a shard's only copy. Without a persistent volume, that shard's data is lost",
+            f"before your next deployment, replace {and_list(keys)} under [raft.declared] with the "
+            f"text below, then {next_step}",
+            configuration=tuple(line for key in keys for line in rewrite_key(table, key)),
+        )
 
 
 def recipe_of(server: str) -> Recipe:
@@ -192,6 +206,7 @@ def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray: str
 
 def _send(client: DeclaredNodes, address: str, *, change: bool) -> Group:
     checks = Checklist("requests")
+    _flag_broken_checks(checks, client.table, "update the guard")
     if client.table.handover:
         checks.skip("not tested, because this request would change the leader", "handover")
     for name in ("drain", "done"):

@@ -76,10 +76,19 @@ class Question(NamedTuple):
         """Return what it points at. ``own``: the node's values for the placeholders. Raises
         ``ValueError``."""
         if self.pointer:
-            return pick(key, self.pointer, document)
+            found = pick(key, self.pointer, document)
+            if found in (None, "") and not self.values:
+                raise ValueError(f"the field that {key} selects is empty")
+            return found
         import jmespath
+        from jmespath.exceptions import JMESPathTypeError
 
-        found = jmespath.search(_filled(self.expression, own), document)
+        try:
+            found = jmespath.search(_filled(self.expression, own), document)
+        except (JMESPathTypeError, TypeError):  # their text may quote the whole response
+            raise ValueError(
+                f"a field in the {key} expression is missing or has an unexpected type"
+            ) from None
         if found is None:  # a misspelt field must not mean yes
             raise ValueError(f"the {key} expression matched nothing in the response")
         return found

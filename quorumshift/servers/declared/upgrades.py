@@ -81,6 +81,8 @@ def why_outdated(table: Declaration) -> str:
             "the guard would replace a node while the cluster is paused, and the new node "
             "wouldn't start"
         )
+    if table.server == "patroni" and "to_number(replay_lag) >" in table.spare:
+        return "the spare check treats a replica whose lag is unknown as caught up"
     key, risk = _LACKS.get(table.server, ("server", ""))
     return "" if getattr(table, key) else risk
 

@@ -48,6 +48,8 @@ class Node(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
         self.server.asked.append((self.command, self.path, body, self.headers["Authorization"]))
         self.server.key = self.headers["X-Key"]
+        if self.path == "/dropped":
+            return
         status, kind, text = ANSWERS.get(self.path.partition("?")[0], self.server.otherwise)
         self.send_response(status)
         self.send_header("Content-Type", kind)
@@ -100,6 +102,8 @@ def client(node, credentials=NodeCredentials, **keys):
         ("/ready\n/busy", "returned 503"),
         ("/state unless term > `0` && role", "with leader"),
         ("/state unless misspelt", "matched nothing"),
+        ("/state unless role > `0`", "has an unexpected type"),
+        ("/state unless keys(misspelt)", "is missing"),
         ("/empty", "GET /empty returned 204"),
         ("/busy#/status = green", "returned 503"),
         ("/state#/status = yellow", "#/status = green"),
@@ -314,7 +318,7 @@ def test_raft_check_warns_of_a_container_beside_the_questions_that_it_tried(node
     ("cluster", "replica", "reason"),
     [
         ({}, {"replay_lag": 0}, ""),
-        ({}, {"replay_lag": "unknown"}, ""),
+        ({}, {"replay_lag": "unknown"}, "pg2"),
         ({"pause": True}, {}, "paused"),
         ({}, {"replay_lag": 3_000_000}, "pg2"),
         ({}, {"state": "starting"}, "pg2"),
@@ -331,6 +335,13 @@ def test_patroni_spares_no_node_in_a_pause_or_while_a_candidate_lags(
     nodes = client(node, id=preset["id"], spare="\n".join(preset["spare"]))
     said = nodes.ask("spare", node.address)
     assert (said.yes, said.usable, reason in said.text) == (not reason, True, True)
+
+
+def test_a_node_that_may_need_a_handover_is_kept_if_the_leader_check_gets_no_response(node):
+    nodes = client(node, ready="/ready", leader="/dropped", handover="POST /empty")
+    report = nodes.observe([node.address]).reports[node.address]
+    assert report.needed.startswith("may be the leader: GET /dropped")
+    assert not report.complaint
 
 
 def test_a_refused_handover_has_the_servers_reason(node):

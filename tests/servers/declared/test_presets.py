@@ -156,6 +156,11 @@ def test_a_preset_of_an_earlier_release_is():
     assert "paused" in why_outdated(Declaration(server="patroni", ready="/readiness"))
 
 
+def test_a_patroni_preset_that_ignores_an_unknown_lag_is_outdated():
+    spare = "/cluster unless pause\n/cluster unless members[?to_number(replay_lag) > `1048576`]"
+    assert "lag is unknown" in why_outdated(Declaration(server="patroni", spare=spare))
+
+
 def test_the_port_of_the_peers_does_not_pass_for_the_one_that_is_asked(file):
     account = one_service(image="quay.io/keycloak/keycloak:22.0", ports=(8080, 7800))
     account.init(file, "main/db")

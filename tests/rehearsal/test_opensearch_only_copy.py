@@ -1,0 +1,69 @@
+"""The only-copy checks, against a real OpenSearch node that has nowhere to put a replica."""
+
+import contextlib
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from awsstage.core.block import take_block
+from awsstage.testing.service import until
+from quorumshift.adapters.access import Access
+from quorumshift.servers.declared import KIND
+from quorumshift.servers.declared.control import DeclaredNodes
+from quorumshift_rehearsal.stock.base import ask_json
+from tests.rehearsal.without_http.servers import INSTALLED
+from tests.servers.declared.replay import declaration_of
+
+PORT = 9200
+
+
+@pytest.fixture
+def address(version, tmp_path):
+    prefix = INSTALLED / f"opensearch-{version}"
+    if not prefix.exists():
+        pytest.skip("run scripts/servers.sh")
+    program = (prefix / "bin/opensearch").resolve()
+    (program.parents[1] / "plugins").mkdir(exist_ok=True)
+    options = shutil.copytree(program.parents[1] / "config", tmp_path / "config") / "jvm.options"
+    lines = options.read_text().splitlines()
+    options.write_text("\n".join(line for line in lines if "logs/" not in line))
+    variables = {
+        "PATH": os.defpath,
+        "OPENSEARCH_JAVA_HOME": str(prefix / "lib/jvm"),
+        "OPENSEARCH_JAVA_OPTS": "-Xms256m -Xmx256m -XX:TieredStopAtLevel=1",
+        "OPENSEARCH_PATH_CONF": str(options.parent),
+        "OPENSEARCH_TMPDIR": str(tmp_path),
+    }
+    block = take_block()
+    settings = {
+        "network.host": block.task(0),
+        "discovery.type": "single-node",
+        "path.data": tmp_path / "data",
+        "path.logs": tmp_path / "logs",
+        "cluster.routing.allocation.disk.threshold_enabled": "false",
+    }
+    command = [program, *(f"-E{key}={value}" for key, value in settings.items())]
+    if os.getuid() == 0:  # OpenSearch refuses to run as root
+        command = ["unshare", "--map-user=1000", "--map-group=1000", *command]
+    with contextlib.closing(block.lock), subprocess.Popen(command, env=variables) as process:
+        yield block.task(0)
+        process.kill()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("preset", "version"), [("opensearch", "3.5.0"), ("elasticsearch", "2.19.1")]
+)
+def test_a_node_may_stop_only_while_it_holds_no_only_copy(preset, address):
+    table = declaration_of(preset, empty_disks=True)
+    nodes = DeclaredNodes(table, PORT, Access(), KIND.full_capabilities)
+    until(lambda: nodes.ask("spare", address).yes, seconds=180)
+    assert nodes.ask("drained", address).yes
+
+    ask_json(address, PORT, "/orders", "PUT", {"settings": {"number_of_replicas": 1}})
+
+    report = nodes.observe([address]).reports[address]
+    assert "the only copy of a shard of orders" in report.needed
+    assert "the only copy of a shard of orders" in report.undrained

@@ -1,0 +1,88 @@
+"""A configuration with the only-copy check of 0.4.0 to 0.6.0 gets a replacement that works."""
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.adapters.aws.client import Client
+from quorumshift.cli.main import main
+from quorumshift.config import load
+from quorumshift.servers.declared.control import Answer, DeclaredNodes
+from tests.cli.accounts import REGION
+from tests.install.account import GuardedAccount
+from tests.pages.blocks import ROOT
+from tests.servers.declared.replay import NODE, ReplayedNodes, declaration_of, responses_in
+
+pytestmark = pytest.mark.extended
+
+RELEASED = (ROOT / "tests/releases/0.4.0/declared.toml").read_text()
+FAILURE = "FAIL only copy of a shard"
+KEY = r"(?ms)^ *{} = \[$.*?^ *\]$"
+
+
+@pytest.fixture
+def file(tmp_path):
+    (file := tmp_path / "quorumshift.toml").write_text(RELEASED)
+    return file
+
+
+@pytest.fixture
+def output_of(file, monkeypatch, capsys):
+    account = GuardedAccount()
+    monkeypatch.setattr(
+        "quorumshift.adapters.aws.account.Account.client",
+        lambda _, service, *more, **named: Client(lambda: account.api(service)),
+    )
+
+    def run(command):
+        main([*command.split(), "--config", str(file), "--region", REGION])
+        return "".join(capsys.readouterr())
+
+    return run
+
+
+def paste(output, file):
+    for pattern in map(KEY.format, ("spare", "drained")):
+        text = file.read_text()
+        file.write_text(text.replace(re.search(pattern, text)[0], re.search(pattern, output)[0]))
+
+
+@pytest.mark.parametrize("command", ["doctor", "install --dry-run"])
+def test_the_printed_replacement_notices_the_only_copy(file, output_of, command):
+    output = output_of(command)
+    assert FAILURE in output
+
+    paste(output, file)
+
+    assert FAILURE not in output_of("doctor")
+    for situation, is_safe in (("healthy", True), ("only-copy", False)):
+        nodes = ReplayedNodes(load(file).raft.options, responses_in("opensearch", situation))
+        assert nodes.ask("spare", NODE).yes is is_safe
+        assert nodes.ask("drained", NODE).yes is is_safe
+
+
+def test_an_edited_copy_is_recognized_and_keeps_its_own_checks(file, output_of):
+    own_check = '/backup unless "état"'
+    edited = RELEASED.replace('server = "opensearch"', "").replace("shards.*[]", "shards.* []")
+    file.write_text(edited.replace("spare = [", f"spare = [\n'{own_check}',"))
+    before = load(file).raft.options
+
+    paste(output_of("doctor"), file)
+
+    current = declaration_of("opensearch", empty_disks=True)
+    expected = replace(before, spare=f"{own_check}\n{current.spare}", drained=current.drained)
+    assert load(file).raft.options == expected
+
+
+def test_raft_check_fails_although_every_node_passes_the_broken_check(file, monkeypatch, capsys):
+    def respond(self, method, address, path, body=None):
+        recorded = path.replace("filter_path=**", "filter_path=cluster_uuid,**")
+        status, text = responses_in("opensearch", "healthy").get(recorded, (404, ""))
+        return Answer(False, path), status, text.encode()
+
+    monkeypatch.setattr(DeclaredNodes, "_call", respond)
+    command = ["raft", "check", "--dialect", "declared", "--api", str(file), "127.0.0.1:9200"]
+    assert main(command) == 4
+    paste(capsys.readouterr().out, file)
+    assert main(command) == 0
