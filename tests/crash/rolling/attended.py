@@ -14,10 +14,11 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.rules import Rule
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE
 from tests.crash.rolling.everyday import ASLEEP, CHAIN, PACE, REGROUP, SECRET, ZONE, ordinary_day
-from tests.crash.rolling.incidents import SHIFT, incident
+from tests.crash.rolling.incidents import SHIFT, incident, unreachable_node
 from tests.crash.rolling.judges import FAIL_AS_VOTERS, UNLOCKED, RollingWatcher
 from tests.crash.rolling.operator import GOOD_NEWS, REACTS_SECONDS, Operator
 from tests.crash.rolling.scheduler import FIRST_GROUP, NEVER_JOINS
@@ -66,7 +67,11 @@ NO_ROOM = "ECS placed no task after a change of the network, which may have been
 BREAKER_REVERTED = "ECS's circuit breaker gave one converted volume to the old version"
 TOOL_GAVE_UP = "the team's tool stopped waiting, and the guard has said so"
 _AGAINST = ("alarm", "silenced", "nospace", "freeze", "stop:deploy", "stop:deployment")
+_CHECK_OF_RULE = {Rule.BAKING: "unbaked", Rule.CHECKS: "unchecked", Rule.FREEZE: "frozen"}
+"""The invariant check that ``resume --skip`` waives for each rule. Other rules waive nothing."""
 _LONGEST_OUTAGE = 1800.0
+_REGRESSION_SEEDS = 100
+"""Tests pin the outcomes of lower seeds, so those seeds must keep their scenarios."""
 _STOPS_SECONDS = 15.0
 """A task that was released before a failure has stopped by then."""
 
@@ -74,7 +79,10 @@ _STOPS_SECONDS = 15.0
 def sick_day(seed: int, schedule: Schedule, size: int, engine: str) -> Schedule:
     """Add to a seed's schedule that the version which serves fails, before its fix or during it.
     Every other seed has an ordinary day too, and is seldom sick. One seed in three is an incident
-    instead; see ``incidents``."""
+    instead, and one in eight has an unreachable node; see ``incidents``."""
+    dice = random.Random(f"unreachable {seed}")
+    if seed >= _REGRESSION_SEEDS and dice.random() < 1 / 8:
+        return unreachable_node(dice, size)
     dice = random.Random(f"incident {seed}")
     shift = Fault(SHIFT, 0, which=dice.randrange(size))
     if dice.random() < 1 / 3:
@@ -112,6 +120,23 @@ class _Watcher(RollingWatcher):
         self.is_overruled, self.lost_at, self.excuse = False, None, ""
         self.was_overruled = self.had_baked = False
         """Both when the quorum was first lost."""
+        self._waived: set[str] = set()
+
+    def note_command(self, line: str) -> None:
+        """Exempt the guard from the checks that the operator overrides with this command."""
+        match line.split():
+            case ["unlock", *_]:
+                self.is_overruled = True
+            case ["resume", "--skip", rule, *_]:
+                if check := _CHECK_OF_RULE.get(Rule(rule)):
+                    self._waived.add(check)
+            case ["resume", *_]:
+                self.is_overruled = False
+                self._waived.clear()
+
+    def say(self, kind: str, said: str) -> None:
+        if kind not in self._waived:
+            super().say(kind, said)
 
     def look(self) -> None:
         now = self.world.hub.now
@@ -119,10 +144,10 @@ class _Watcher(RollingWatcher):
         self._looked, self._was_down = now, not self.world.cluster.has_quorum()
         if self._was_down and not self.lost_at:
             self.lost_at, self.excuse = now, super()._why_forced()
-            self.was_overruled, self.had_baked = (
-                self.is_overruled,
-                bool(self._baked and self._flaws),
-            )
+            # Skipping the bake accepts the risk that a bad version fails on several voters.
+            failed_unbaked = "unbaked" in self._waived and len(self._flaws) > 1
+            self.was_overruled = self.is_overruled or failed_unbaked
+            self.had_baked = bool(self._baked and self._flaws)
         super().look()
 
     def _why_forced(self) -> str:
@@ -284,6 +309,8 @@ class AttendedWorld(_Day):
         ends = ("rolled back", "held", "restored", "cleaned up")
         has_ended = any(one.startswith(ends) for one in told)
         if kinds & {*_AGAINST, CUT, SECRET} and (has_ended or "stop:deployment" in kinds):
+            return SPOKEN_AGAINST
+        if self.deeds.new_node_was_unreachable and has_ended:
             return SPOKEN_AGAINST
         if kinds >= {REGROUP, ZONE} and has_ended:
             return NO_ROOM

@@ -294,7 +294,10 @@ class RollingWatcher(Watcher):
         given_up = self._kept - kept
         # A rollback may have corrected a pool's percentages, so that no task starts beside it.
         has_no_room = service.shape.pooled and all(p[1] <= 100 for p in service.percent.values())
-        least = min(world.size, service.desired) - (service.shape.stops_first or has_no_room)
+        # An unreachable voter looks hung, so it may be removed before its replacement joins.
+        looks_hung = {task.address for task in given_up} <= world.unreachable
+        stops_first = service.shape.stops_first or has_no_room or looks_hung
+        least = min(world.size, service.desired) - stops_first
         # A rollback between the observation and the step dooms the one voter without a lock.
         doomed = len(self.voting()) > len(kept) and world.hub.now - service.turned_at < STEP_SECONDS
         if given_up and len(kept) + unseen + doomed < least:

@@ -103,8 +103,7 @@ class Operator:
         if _changes(command):
             line = command.removeprefix("quorumshift ")
             self.typed.append(line)
-            if line.startswith(("unlock", "resume")):
-                world.watcher.is_overruled = line.startswith(("unlock", "resume --skip"))
+            world.watcher.note_command(line)
             self._type(f"{line} {_OPTIONS[line.split()[0]]}")
             return True
         is_needed = status["hold"] or not world.is_whole()  # the nodes' logs tell

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.cli import guard_views as commands
+from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.guard.decisions import advice, rescue, verdict
 from quorumshift.guard.decisions.duties import warnings
 from quorumshift.guard.decisions.nodes import Cluster
@@ -42,7 +43,9 @@ def test_a_fix_gets_in(engine, faults, typed):
     assert world.has_good_version()
 
 
+UNREACHABLE_LEADER = "leader@0#2 unreachable@0+600 anonymous@0 bad:hangs@0+200 chain@0+20"
 BAD_DAYS = {
+    "only the guard can't reach the leader": ("static,outside", 3, UNREACHABLE_LEADER),
     "AWS is down for longer than a node may take": ("static,outside", 3, "outage:all@166+1094"),
     "all members change while the table is down": (
         "each-stop-first,outside",
@@ -202,11 +205,52 @@ def test_old_nodes_that_a_serial_tool_has_not_reached_do_not_fail_the_new_versio
     assert (ran.wrong, world.has_good_version()) == ((), True)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("engine", "faults", "exception"),
+    [
+        ("each,outside", "unreachable@0+600#2", ""),
+        ("static,outside", "leader@0#2 unreachable@0+600 anonymous@0 chain@0+20", ""),
+        ("static,outside", "leader@0#2 unreachable@100+600 chain@0+20", SPOKEN_AGAINST),
+    ],
+    ids=["an old follower", "the old leader", "the new node"],
+)
+def test_a_good_version_is_only_rolled_back_if_its_own_node_is_unreachable(
+    engine, faults, exception
+):
+    _, ran = day(engine, faults)
+    assert (ran.wrong, ran.forced) == ((), exception)
+
+
+def run_after_skipping(rule, faults):
+    """Return the checks that fail although the operator has skipped this rule."""
+    world = AttendedWorld(read(faults, KINDS), engine="rolling:static,outside,attended")
+    world.watcher.note_command(f"resume --skip {rule}")
+    return set(world.run().kinds)
+
+
+@pytest.mark.parametrize(("rule", "failures"), [("baking", set()), ("snapshot", {"unbaked"})])
+def test_only_skipping_the_bake_excuses_a_missing_bake(rule, failures, monkeypatch):
+    monkeypatch.setattr("quorumshift.guard.decisions.baking.unproven", lambda *_: [])
+    assert run_after_skipping(rule, "") == failures
+
+
+def test_skipping_the_bake_does_not_excuse_releasing_two_voters(monkeypatch):
+    monkeypatch.setattr("quorumshift.guard.decisions.baking.unproven", lambda *_: [])
+    for rule in ("is_behind_another", "is_needed", "lacks_locks"):
+        monkeypatch.setattr(Cluster, rule, lambda *_: False)
+    assert {"second", "quorum"} <= run_after_skipping("baking", "pace@0+120")
+
+
 def _always(text):
     return [(module, "next_step", lambda *_: text) for module in (commands, warnings)]
 
 
 PLANTED = {
+    "an unreachable leader counts as an outage": (
+        ("static,outside", UNREACHABLE_LEADER, "unbaked"),
+        [(ClusterObservation, "has_proven_quorum", False)],
+    ),
     "the locks keep the fix out, and nobody is told": (
         ("static,outside", "hang@0#2", "longer"),
         [(rescue, "_release_first", lambda *_: None), (warnings, "next_step", lambda *_: "")],
