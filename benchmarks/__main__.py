@@ -191,8 +191,8 @@ def at_fargate_pace(_options: argparse.Namespace) -> Section:
     return fargate_pace.measure("make bench ARGS='--only fargate-pace'")
 
 
-def three_approaches(options: argparse.Namespace) -> Section:
-    """Plain ECS, a serial script and the guard on the same simulated scenarios."""
+def compare_approaches(options: argparse.Namespace) -> Section:
+    """Plain ECS, two serial scripts and the guard on the same simulated scenarios."""
     measured = comparison.measure(comparison.select(options.match))
     if options.publish:
         comparison.publish(measured.text)
@@ -200,7 +200,7 @@ def three_approaches(options: argparse.Namespace) -> Section:
 
 
 SECTIONS = {
-    "comparison": three_approaches,
+    "comparison": compare_approaches,
     "planner": plans,
     "package": packaging,
     "launcher": launchers,

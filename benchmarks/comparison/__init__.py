@@ -1,7 +1,7 @@
-"""Compares plain ECS, a serial script and the guard on thirty simulated scenarios.
+"""Compares plain ECS, two serial scripts and the guard on thirty simulated scenarios.
 
 - ``scenarios`` lists what happens, and how often.
-- ``team`` is the CI pipeline and the operator, for each of the three approaches.
+- ``team`` is the CI pipeline and the operator, for each approach.
 - ``cluster`` injects failures and measures downtime. Only it imports the simulation in ``tests``.
 - ``report`` runs the scenarios and formats the tables.
 

@@ -112,6 +112,19 @@ class Cluster:
         """Whether every node is running and has joined the cluster."""
         return all(node.up for node in self.world.cluster.voters())
 
+    def has_quorum(self) -> bool:
+        """Whether a majority of the nodes is up."""
+        return bool(self.world.cluster.has_quorum())
+
+    def healthy_task(self, node: str) -> str | None:
+        """Return the ARN of the node's task, if it's running and has joined the cluster."""
+        voting = self.world.watcher.voting()
+        return next((task.arn for task in self._ecs.of(node) if task in voting), None)
+
+    def version_of(self, node: str) -> str:
+        """Return the version that the node's service is set to run."""
+        return str(self._ecs.primaries[node].revision)
+
     def runs(self, version: str) -> bool:
         """Whether every node is healthy on this version, and ECS has nothing left to replace."""
         return self.all_up() and all(
@@ -126,7 +139,7 @@ class Cluster:
 
     def _measure(self) -> None:
         since, had_quorum, was_up = self._sample
-        now, has_quorum = self.now, self.world.cluster.has_quorum()
+        now, has_quorum = self.now, self.has_quorum()
         if not had_quorum:
             self.seconds_without_quorum += now - since
         if not was_up:

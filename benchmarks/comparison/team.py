@@ -1,4 +1,4 @@
-"""The CI pipeline and the on-call operator of a team that uses one of the three approaches."""
+"""The CI pipeline and the on-call operator of a team that uses one of the approaches."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from benchmarks.comparison.cluster import DAY, HOUR, MINUTE, Cluster
 
 REACTION_SECONDS = 15 * MINUTE
 _SERVICE_TIMEOUT = 20 * MINUTE
+_CANARY_SECONDS = 5 * MINUTE
 _MOST_ATTEMPTS = 4
 _UNATTENDED = {
     "unlock": ("--yes",),
@@ -25,7 +26,13 @@ class Approach(StrEnum):
 
     PLAIN = "Plain ECS"
     SERIAL = "Serial script"
+    CAREFUL = "Careful script"
     GUARD = "Guard"
+
+    @property
+    def is_script(self) -> bool:
+        """Whether the team has its own script, which updates one service at a time."""
+        return self in (Approach.SERIAL, Approach.CAREFUL)
 
 
 class Team:
@@ -33,10 +40,9 @@ class Team:
 
     def __init__(self, approach: Approach, size: int) -> None:
         self.approach = approach
-        self.cluster = Cluster(
-            size, guarded=approach is Approach.GUARD, circuit_breaker=approach is Approach.SERIAL
-        )
-        self.serial = approach is Approach.SERIAL
+        guarded = approach is Approach.GUARD
+        self.cluster = Cluster(size, guarded=guarded, circuit_breaker=not guarded)
+        self.serial = approach.is_script
         """Whether the deployment tool waits for each service before it updates the next."""
         self.operator_acted = False
         self.wrong_result = False
@@ -54,17 +60,24 @@ class Team:
         should_pass = cluster.can_run(version) and not dies
 
         def tool() -> int:
-            for node in nodes or cluster.nodes:
+            # Like the guard, the careful script doesn't delay a hotfix during an outage.
+            has_canary = self.approach is Approach.CAREFUL and cluster.has_quorum()
+            for index, node in enumerate(nodes or cluster.nodes):
+                previous = cluster.version_of(node)
                 cluster.update_service(node, version)
                 cluster.sleep(1)
                 if self.serial:
                     if not cluster.wait_for_service(node, _SERVICE_TIMEOUT):
                         return 1
                     cluster.sleep(10)
+                if has_canary and index == 0 and not self._canary_survives(node):
+                    cluster.update_service(node, previous)
+                    cluster.wait_for_service(node, _SERVICE_TIMEOUT)
+                    return 1
             return int(dies)
 
         def job() -> None:
-            if self.approach is Approach.SERIAL:  # a careful team runs one job at a time
+            if self.approach.is_script:  # these teams run one job at a time
                 cluster.wait_until(lambda: self._jobs_ended == position, DAY)
             code = cluster.through_wait(tool) if self.approach is Approach.GUARD else tool()
             cluster.log(f"CI job {position + 1} exited with {code}")
@@ -74,6 +87,12 @@ class Team:
         self._wanted = version
         self._jobs_started += 1
         cluster.in_background(job)
+
+    def _canary_survives(self, node: str) -> bool:
+        """Wait, then check that the node is in the cluster and hasn't restarted."""
+        task = self.cluster.healthy_task(node)
+        self.cluster.sleep(_CANARY_SECONDS)
+        return task is not None and self.cluster.healthy_task(node) == task
 
     def wait_for_jobs(self) -> bool:
         """Return whether all CI jobs end within an hour."""
@@ -96,8 +115,8 @@ class Team:
         self._follow_status()
 
     def restart_before_retirement(self) -> None:
-        """React to a notice for all tasks. Only the team with the serial script does that."""
-        if self.approach is Approach.SERIAL:
+        """React to a notice for all tasks. Only the teams with a script do that."""
+        if self.approach.is_script:
             self.intervene("restarts the nodes before AWS retires them")
             self.deploy(self.cluster.original)
 

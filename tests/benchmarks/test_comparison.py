@@ -1,4 +1,4 @@
-"""The harness that compares plain ECS, a serial script and the guard."""
+"""The harness that compares plain ECS, two serial scripts and the guard."""
 
 import pytest
 
@@ -11,7 +11,7 @@ from quorumshift import starter
 from quorumshift.config import load
 from quorumshift.config.settings import Settings
 
-PLAIN, SERIAL, GUARD = Approach
+PLAIN, SERIAL, CAREFUL, GUARD = Approach
 RESTART = 62
 """ECS reacts in 2 seconds, and a task starts in 60."""
 
@@ -30,11 +30,23 @@ def test_a_good_image_costs_one_restart_per_node(approach, size, expected):
     assert (result.without_quorum, result.degraded) == expected
 
 
-@pytest.mark.parametrize(("approach", "goes_wrong"), [(PLAIN, True), (SERIAL, False)])
-def test_a_missing_image_needs_the_operator_only_without_a_circuit_breaker(approach, goes_wrong):
+@pytest.mark.parametrize(("approach", "wrong_result"), [(PLAIN, True), (SERIAL, False)])
+def test_the_circuit_breaker_rolls_back_a_missing_image(approach, wrong_result):
     result = run("can't be pulled", approach)
-    assert result.operator_acted == result.wrong_result == goes_wrong
+    assert not result.operator_acted
+    assert result.wrong_result == wrong_result
     assert result.recovered
+
+
+@pytest.mark.parametrize("scenario", ["never joins", "crashes after 2 min"])
+def test_the_careful_script_rolls_back_a_failed_canary(scenario):
+    assert run(scenario, SERIAL).without_quorum > 0
+    result = run(scenario, CAREFUL)
+    assert (result.without_quorum, result.operator_acted, result.wrong_result) == (0, False, False)
+
+
+def test_the_careful_script_does_not_delay_a_hotfix_during_an_outage():
+    assert run("All nodes hang", CAREFUL).cell() == run("All nodes hang", SERIAL).cell()
 
 
 @pytest.mark.extended
@@ -61,15 +73,15 @@ def test_the_guard_has_the_settings_that_init_writes(tmp_path):
 
 
 def test_the_tables_weight_scenarios_and_highlight_where_the_guard_loses():
-    others = {PLAIN: Result(60, 60), SERIAL: Result(0, 180)}
+    others = {PLAIN: Result(60, 60), SERIAL: Result(0, 180), CAREFUL: Result(0, 190)}
     results = {
         Scenario(1, "Common", 10, print): {**others, GUARD: Result(0, 180)},
         Scenario(2, "Rare", 0.5, print): {**others, GUARD: Result(120, 120, operator_acted=True)},
     }
     assert "| Guard, 3 nodes | 1.0 | 31.0 | 0.5 | 0.0 |" in report.totals({3: results})
     assert report.details(3, results).splitlines()[2:] == [
-        "| 1. Common | 10 | 60 / 60 | 0 / 180 | 0 / 180 |",
-        "| 2. Rare | 0.5 | 60 / 60 | 0 / 180 | **120 / 120 O** |",
+        "| 1. Common | 10 | 60 / 60 | 0 / 180 | 0 / 190 | 0 / 180 |",
+        "| 2. Rare | 0.5 | 60 / 60 | 0 / 180 | 0 / 190 | **120 / 120 O** |",
     ]
 
 
@@ -84,6 +96,7 @@ def test_publishing_replaces_only_the_generated_part(tmp_path):
 def test_the_page_has_the_current_unguarded_results():
     page = report.PAGE.read_text(encoding="utf-8")
     for scenario in SCENARIOS:
-        cells = " | ".join(report.run(scenario, approach, 3).cell() for approach in (PLAIN, SERIAL))
+        results = (report.run(scenario, approach, 3) for approach in (PLAIN, SERIAL, CAREFUL))
+        cells = " | ".join(result.cell() for result in results)
         row = f"| {scenario.number}. {scenario.title} | {scenario.times:g} | {cells} |"
         assert row in page, "run make bench ARGS='--only comparison --publish'"
