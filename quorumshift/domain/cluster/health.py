@@ -213,6 +213,8 @@ def foreign_nodes_text(nodes: Iterable[Node]) -> str:
 
 def _explain_unreachable_voters(observation: ClusterObservation) -> str:
     """Name the unreachable voters of a cluster with a proven quorum, or return an empty string."""
+    if all(node.report for node in observation.nodes if node.task):
+        return ""  # every task responded, so the missing voters aren't behind a network fault
     unreachable = [node.address for node in observation.voters if node.report is None]
     if not (unreachable and observation.has_proven_quorum):
         return ""

@@ -134,8 +134,8 @@ class TestContradictions:
         assert (len(verdict.evidence.voters), verdict.evidence.quorum) == (6, 4)
         assert verdict.decision is Decision.ABORT
         assert verdict.sentence.startswith(
-            "A quorum confirmed the member list, but a (member 11), b (member 12), c (member 13) "
-            "did not respond"
+            "3 of 6 voters did not respond (a (member 11), b (member 12), c (member 13)), so "
+            "there is no quorum (4 required)."
         )
         assert "Members 1 and 11 have the same address, a" in verdict.sentence
 
