@@ -132,6 +132,9 @@ _READ_EVIDENCE = ("logs:GetLogEvents",)
 _READ_ALARMS = ("cloudwatch:DescribeAlarms", Need.LIST_ALARMS)
 _START_HANDOVER = ("states:DescribeExecution", "states:StartExecution")
 _RESUME_HANDOVER = ("states:RedriveExecution",)
+READ_DEPLOY = "states:DescribeExecution#deploy"
+READ_OWNER, WRITE_OWNER = _UPDATE_OWNER = ("dynamodb:GetItem#owner", "dynamodb:PutItem#owner")
+"""Only functions outside the VPC use the owner table, so it needs no VPC endpoint."""
 _NOTIFY = ("sns:Publish",)
 _MEASURE_TRAFFIC = (Need.READ_ROUTES, "elasticloadbalancing:DescribeTargetHealth")
 _CLEAN_UP = (*READ_TASKS, *LOCK_TASKS, *_DEPLOYMENTS, *RESUME_SCALING)
@@ -163,6 +166,9 @@ deployment that has not ended."""
 _DEPLOY = (
     FunctionSpec("ValidateRequest", (Need.LIST_DEPLOYMENTS,)),
     FunctionSpec(
+        "ClaimService", (Need.LIST_DEPLOYMENTS, *_UPDATE_OWNER, READ_DEPLOY), timeout_seconds=110
+    ),
+    FunctionSpec(
         "MakeRoom",
         (
             *READ_TASKS,
@@ -178,7 +184,7 @@ _DEPLOY = (
         timeout_seconds=110,
     ),
     FunctionSpec("StartBuild", ("codebuild:BatchGetProjects", "codebuild:StartBuild")),
-    FunctionSpec("PollBuild", ("codebuild:BatchGetBuilds",)),
+    FunctionSpec("PollBuild", ("codebuild:BatchGetBuilds", READ_OWNER)),
     FunctionSpec(
         "RegisterTaskDefinition",
         (
@@ -211,12 +217,15 @@ _DEPLOY = (
         timeout_seconds=890,
         memory=_SNAPSHOT_MEMORY,
     ),
-    FunctionSpec(RUN_PRE_DEPLOY, (Need.LIST_DEPLOYMENTS, *_READ_ALARMS), timeout_seconds=890),
+    FunctionSpec(
+        RUN_PRE_DEPLOY, (Need.LIST_DEPLOYMENTS, *_READ_ALARMS, *_UPDATE_OWNER), timeout_seconds=890
+    ),
     FunctionSpec(
         "CreateDeployment",
         (
             Need.LIST_DEPLOYMENTS,
             *_SUSPEND_SCALING,
+            *_UPDATE_OWNER,
             "states:ListExecutions",
             Need.START_DEPLOYMENT,
             Need.LIST_ALARMS,

@@ -101,6 +101,33 @@ DEPLOY = (
         _REQUEST,
     ),
     State(
+        "ClaimService",
+        StateType.TASK,
+        "Makes this execution the only one that may build, run pre-deploy steps and deploy. If "
+        "the service is busy, the request's whenBusy decides whether to fail, skip or take over.",
+        _REQUEST,
+    ),
+    State(
+        "AreOtherStepsRunning",
+        StateType.CHOICE,
+        "Could an earlier execution's pre-deploy steps, such as a migration, still be running?",
+        _REQUEST,
+    ),
+    State(
+        "WaitForOtherSteps",
+        StateType.WAIT,
+        "Waits until the next poll of the earlier execution's pre-deploy steps.",
+        _REQUEST,
+    ),
+    State(
+        "PollOtherSteps",
+        StateType.TASK,
+        "Checks whether the earlier execution's pre-deploy steps have ended.",
+        _REQUEST,
+        repeats=True,
+        function="ClaimService",
+    ),
+    State(
         "ReplaceOrNot",
         StateType.CHOICE,
         "Does the request ask to preempt a running deployment?",
@@ -174,7 +201,7 @@ DEPLOY = (
     State(
         "PreDeployOrNot",
         StateType.CHOICE,
-        "Does the service have pre-deploy steps? A rollback skips them.",
+        "Does the service have pre-deploy steps? Rollbacks and maintenance skip them.",
         _BEFORE,
     ),
     State(
@@ -540,5 +567,5 @@ WAITS = frozenset(state.name for state in DEPLOY if state.type is StateType.WAIT
 
 
 def tasks(states: tuple[State, ...]) -> tuple[str, ...]:
-    """Return the names of the states that a Lambda function runs."""
-    return tuple(state.name for state in states if state.type is StateType.TASK)
+    """Return the names of the states that have a Lambda function of their own."""
+    return tuple(one.name for one in states if one.type is StateType.TASK and not one.function)

@@ -60,6 +60,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.maintenance import Maintainer
     from quorumshift.usecases.observer import Observer
     from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
+    from quorumshift.usecases.ownership import Ownership
     from quorumshift.usecases.periodic import Alerter, PeriodicReconciler
     from quorumshift.usecases.pre_deploy import PreDeploySteps
     from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
@@ -71,6 +72,8 @@ if TYPE_CHECKING:
 
 _STOP_SECONDS = 3
 """How long a stop waits for each response of the log that records who requested it."""
+_TABLE_SECONDS = 5
+"""How long to wait for DynamoDB, so that an outage doesn't use up a rollback's Lambda timeout."""
 
 
 def evidence(client: Callable[[str], Client], service: str) -> Evidence:
@@ -410,8 +413,26 @@ class Wiring:
             functions=LambdaCheckFunctions(partial(self.client, "lambda")),
             deployments=self.deployments,
             alarms=self.alarms,
+            ownership=self.ownership,
             clock=self.clock,
         )
+
+    @cached_property
+    def ownership(self) -> Ownership:
+        from quorumshift.adapters.aws.table import DynamoTable
+        from quorumshift.config.settings import owner_table
+        from quorumshift.usecases.ownership import Ownership
+
+        table = DynamoTable(
+            self.client("dynamodb", _TABLE_SECONDS), owner_table(self.settings.store)
+        )
+        return Ownership(table, self.executions.is_running, self.deployments, self.clock)
+
+    @cached_property
+    def executions(self) -> StepFunctionsExecutions:
+        from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
+
+        return StepFunctionsExecutions(self.client("stepfunctions"), self.locate("deploy"))
 
     @cached_property
     def snapshots(self) -> Snapshots:
@@ -600,12 +621,6 @@ class Wiring:
         """``None``: the engine shifts traffic."""
         reader = self.engine.reader_class()
         return reader(self.deployments, self.executions, self.definitions) if reader else None
-
-    @cached_property
-    def executions(self) -> StepFunctionsExecutions:
-        from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-
-        return StepFunctionsExecutions(self.client("stepfunctions"), self.locate("deploy"))
 
     @cached_property
     def handover_histories(self) -> HandoverHistories:

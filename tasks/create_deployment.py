@@ -14,8 +14,8 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.deployment``: ``{"id", "adopted", "scalingSuspended"}``.
 
-    Raises ``DeploymentActive``, ``DeploymentRefused`` and ``Transient``. Scaling is suspended after
-    the start, so that a refused start leaves nothing behind.
+    Raises ``DeploymentActive``, ``DeploymentRefused``, ``StoppedForAnother`` and ``Transient``.
+    Scaling is suspended after the start, so that a refused start leaves nothing behind.
     """
     w, state = wiring(), DeployState.read(event)
     request, execution = state.request, state.execution
@@ -30,6 +30,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         was=revision.serves,
         ignored_alarms=state.ignored_alarms,
     )
+    w.ownership.begin_creation(state)
     started = w.starter.start(
         revision.new,
         request.deployment_config,
@@ -38,4 +39,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         execution.start_time,
         ignore_alarms=request.ignore_alarms,
     )
-    return {**to_json(started), "scalingSuspended": w.scaling.suspend(started.id)}
+    suspended = w.scaling.suspend(started.id)
+    w.ownership.end_creation(state)
+    return {**to_json(started), "scalingSuspended": suspended}

@@ -12,6 +12,7 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.preDeployResults``: each step's message, by name.
 
-    Raises ``PreDeployFailed``, ``DeploymentActive``, ``DeploymentRefused`` and ``Transient``.
+    Raises ``PreDeployFailed``, ``DeploymentActive``, ``DeploymentRefused``,
+    ``StoppedForAnother`` and ``Transient``.
     """
     return wiring().pre_deploy_steps.run(DeployState.read(event))

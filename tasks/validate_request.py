@@ -13,6 +13,7 @@ from quorumshift.domain.deployment.budgets import (
     no_failed_polls,
     pace,
 )
+from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
 from quorumshift.domain.errors import DeploymentsFrozen
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import (
@@ -58,13 +59,14 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     deadline = settings.deadline_minutes * 60
     build = BUILD_DEADLINE_SECONDS if request.source else 0
     room = ROOM_SECONDS if request.when_busy == REPLACE else 0
+    steps = request.runs_pre_deploy and any(check.is_pre_deploy for check in settings.checks)
+    other_steps = LONGEST_STEPS_SECONDS if steps else 0
     loops = (
-        *((seconds, EVENTS_PER_RETRIED_POLL) for seconds in (room, build) if seconds),
+        *((seconds, EVENTS_PER_RETRIED_POLL) for seconds in (other_steps, room, build) if seconds),
         (deadline, EVENTS_PER_POLL),
         (deadline, EVENTS_PER_POLL),  # of the rollback
     )
     poll = pace(settings.poll_seconds, loops)
-    steps = request.runs_pre_deploy and any(check.is_pre_deploy for check in settings.checks)
     return {
         "request": {key: value for key, value in to_json(request).items() if value is not None},
         "execution": event["execution"],

@@ -1,9 +1,10 @@
 """The state machine ``deploy``: one deployment, from the request to its end.
 
-Validate the request. Build the commit if the request names one. Register the task definition,
-verify the Raft cluster, and create the deployment. Poll until it has succeeded, then verify the
-outcome and notify the operator. If it fails, takes too long or endangers the cluster: stop it, poll
-until the rollback has ended, verify the cluster again and notify the operator why.
+Validate the request, and claim the service. Build the commit if the request names one. Register the
+task definition, verify the Raft cluster, and create the deployment. Poll until it has succeeded,
+then verify the outcome and notify the operator. If it fails, takes too long or endangers the
+cluster: stop it, poll until the rollback has ended, verify the cluster again and notify the
+operator why.
 
 What each state does is described in ``quorumshift/states.py``.
 """
@@ -48,7 +49,8 @@ SETTLE_SECONDS = 900
 def deploy() -> dict[str, Any]:
     """The definition in Amazon States Language, with ``${State}`` for each function's ARN."""
     machine = sdk.Machine(*states_before(), *_states_of_deployment(), *states_of_end())
-    prepare(machine, after_snapshot="PreDeployOrNot")
+    prepare(machine, after_validation="ClaimService", after_snapshot="PreDeployOrNot")
+    _claim_service(machine)
     _run_pre_deploy_steps(machine)
     _follow_deployment(machine)
     _follow_rollback(machine)
@@ -86,6 +88,10 @@ def states_before() -> tuple[Any, ...]:
 
 def _states_of_deployment() -> tuple[Any, ...]:
     return (
+        sdk.task("ClaimService", "$.claim", seconds=POLL_SECONDS),
+        sdk.choice("AreOtherStepsRunning"),
+        sdk.wait("WaitForOtherSteps", "$.timing.pollSeconds"),
+        sdk.poll_with_retries("PollOtherSteps", "$.claim", seconds=POLL_SECONDS),
         sdk.choice("PreDeployOrNot"),
         sdk.task_at_most_once("RunPreDeploy", "$.preDeployResults", seconds=SETTLE_SECONDS),
         sdk.notify("NotifyStarted"),
@@ -124,9 +130,13 @@ def states_of_end() -> tuple[Any, ...]:
     )
 
 
-def prepare(machine: sdk.Machine, after_snapshot: str = "CreateDeployment") -> None:
+def prepare(
+    machine: sdk.Machine,
+    after_validation: str = "ReplaceOrNot",
+    after_snapshot: str = "CreateDeployment",
+) -> None:
     """Connect :func:`states_before`, up to ``NotifyStarted``."""
-    machine.chain("Receive", "ValidateRequest", "ReplaceOrNot")
+    machine.chain("Receive", "ValidateRequest", after_validation)
     machine.when("ReplaceOrNot", "$.request.whenBusy", "replace", "MakeRoom")
     machine.otherwise("ReplaceOrNot", "BuildOrNot")
     machine.chain("WaitForRoom", "MakeRoom", "IsThereRoom")
@@ -149,6 +159,15 @@ def prepare(machine: sdk.Machine, after_snapshot: str = "CreateDeployment") -> N
     machine.catch(("ValidateRequest", "MakeRoom", "StartBuild", "PollBuild"), "NotifyFailed")
     before = ("RegisterTaskDefinition", "VerifyRaft", "SaveSnapshot", "CreateDeployment")
     machine.catch(before, "NotifyFailed")
+
+
+def _claim_service(machine: sdk.Machine) -> None:
+    machine.chain("ClaimService", "AreOtherStepsRunning")
+    machine.when("AreOtherStepsRunning", "$.claim.waitsFor", "", "ReplaceOrNot")
+    machine.otherwise("AreOtherStepsRunning", "WaitForOtherSteps")
+    machine.chain("WaitForOtherSteps", "PollOtherSteps", "AreOtherStepsRunning")
+    machine.catch_busy(("ClaimService",), "SkipOrFail")
+    machine.catch(("ClaimService", "PollOtherSteps"), "NotifyFailed")
 
 
 def _run_pre_deploy_steps(machine: sdk.Machine) -> None:

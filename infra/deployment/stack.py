@@ -29,7 +29,7 @@ from infra.deployment.monitoring import (
     OperatingAlarms,
 )
 from infra.deployment.state_machines import GitHubRole, StateMachines
-from infra.deployment.storage import BootstrapTable, SnapshotBucket, evidence_log
+from infra.deployment.storage import BootstrapTable, OwnerTable, SnapshotBucket, evidence_log
 from infra.packaging.packages import Artifacts
 from infra.permissions.grants import Arns
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
@@ -98,6 +98,7 @@ class DeploymentStack(Stack):
         functions = Functions(self._engine, artifacts, settings, own, self._undelivered)
         names, by_name = self._arns.names, functions.by_name
         machines = StateMachines(self, names, artifacts.workflows, by_name, wake.queue)
+        machines.node.add_dependency(OwnerTable(self, names))
         wake.invoke(by_name[WAKE], self._engine.progress_events())
         return functions, machines
 

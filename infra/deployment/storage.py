@@ -11,7 +11,7 @@ from constructs import Construct
 from infra.permissions.roles import accept
 from quorumshift.config import Configuration
 from quorumshift.config.reading import as_stored
-from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table
+from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table, owner_table
 from quorumshift.names import PLACE, STORED, Names
 
 
@@ -39,6 +39,15 @@ class BootstrapTable(Construct):
         super().__init__(scope, "Bootstrap")
         table = _table(self, bootstrap_table(names.store))
         accept(table, "DDB3", "restoring an older bootstrap record would be unsafe")
+
+
+class OwnerTable(Construct):
+    """The table that records which execution owns a blue/green service."""
+
+    def __init__(self, scope: Construct, names: Names) -> None:
+        super().__init__(scope, "Owner")
+        table = _table(self, owner_table(names.store))
+        accept(table, "DDB3", "the record matters only while its execution is running")
 
 
 class GuardTable(Construct):

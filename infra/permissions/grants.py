@@ -15,11 +15,11 @@ from aws_cdk import ArnFormat, Stack
 from infra.permissions.actions import WITHOUT_RESOURCE
 from infra.resources import balancer_name
 from quorumshift.config.adopt import Adopt
-from quorumshift.config.settings import bootstrap_table, evidence_group
+from quorumshift.config.settings import bootstrap_table, evidence_group, owner_table
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
 from quorumshift.domain.deployment.marks import TAG as SUSPENDED_TAG
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
-from quorumshift.function_specs import TAG_A_TASK, action_of
+from quorumshift.function_specs import READ_DEPLOY, READ_OWNER, TAG_A_TASK, WRITE_OWNER, action_of
 from quorumshift.names import Names
 
 _CHECKED_BY_SCALING = {
@@ -209,6 +209,7 @@ class Grants:
 
 def _resources(arns: Arns) -> dict[str, list[str]]:
     evidence = evidence_group(arns.names.store)
+    owner = arns.of("dynamodb", "table", owner_table(arns.names.store))
     return {
         "application-autoscaling:ListTagsForResource": [arns.scalable_targets()],
         "application-autoscaling:RegisterScalableTarget": [arns.scalable_targets()],
@@ -221,6 +222,8 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "codebuild:StopBuild": [arns.project()],
         "dynamodb:GetItem": [arns.bootstrap_table()],
         "dynamodb:PutItem": [arns.bootstrap_table()],
+        READ_OWNER: [owner],
+        WRITE_OWNER: [owner],
         "ecr:BatchGetImage": [arns.repository()],
         "ecr:DescribeImages": [arns.repository()],
         "ecr:DescribeRepositories": [arns.repository()],
@@ -243,6 +246,7 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "sns:Publish": [arns.topic()],
         "sqs:ReceiveMessage": [arns.waits()],
         "states:DescribeExecution": [arns.executions(arns.names.handover)],
+        READ_DEPLOY: [arns.executions(arns.names.deploy)],
         "states:ListExecutions": [arns.state_machine(arns.names.handover)],
         "states:RedriveExecution": [arns.executions(arns.names.handover)],
         "states:StartExecution": [arns.state_machine(arns.names.handover)],

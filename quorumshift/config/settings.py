@@ -258,6 +258,11 @@ def bootstrap_table(service: str) -> str:
     return f"quorumshift-{service}-bootstrap"
 
 
+def owner_table(service: str) -> str:
+    """Return the DynamoDB table that records which execution owns a blue/green service."""
+    return f"quorumshift-{service}-owner"
+
+
 def guard_table(service: str) -> str:
     """Return the DynamoDB table with all that a service's guard remembers."""
     return f"quorumshift-{service}-guard"

@@ -25,6 +25,10 @@ class DeploymentActive(QuorumshiftError):
     """Another deployment of the service is in progress."""
 
 
+class StoppedForAnother(QuorumshiftError):
+    """Another execution replaced this one before it had created a deployment."""
+
+
 class DeploymentRefused(QuorumshiftError):
     """The engine refused to start the deployment."""
 

@@ -106,6 +106,17 @@ class RevisionChange:
 
 
 @dataclass(frozen=True, slots=True)
+class Claim:
+    """The result of ``ClaimService``. ``owns``: the execution became the service's owner.
+    ``waits_for``: the name of another execution whose pre-deploy steps may still be running, or
+    empty. ``until``: when those steps will certainly have ended, in epoch seconds."""
+
+    owns: bool = False
+    waits_for: str = ""
+    until: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
 class Preempted:
     """The result of ``MakeRoom``; see ``Preemption`` in ``usecases/starting.py``."""
 
@@ -225,6 +236,7 @@ class DeployState(_State):
 
     execution: ExecutionRef = field(default_factory=ExecutionRef)
     timing: Timing = field(default_factory=Timing)
+    claim: Claim = field(default_factory=Claim)
     room: Preempted | None = None
     build: Build = field(default_factory=Build)
     revision: RevisionChange = field(default_factory=RevisionChange)
@@ -307,7 +319,7 @@ class DeployState(_State):
         """Whether a pre-deploy step may have changed something, even without a deployment."""
         if not self.awaits_pre_deploy:
             return bool(self.pre_deploy_results)
-        refusals = ("DeploymentActive", "DeploymentRefused", "Transient")
+        refusals = ("DeploymentActive", "DeploymentRefused", "StoppedForAnother", "Transient")
         refused = self.failure is not None and self.failure.name in refusals
         return self.verification is not None and not self.saving_snapshot and not refused
 

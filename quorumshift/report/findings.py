@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from typing import Any
 
 from quorumshift.domain.data import table
@@ -89,6 +90,14 @@ def _all(document: Document) -> Iterator[Finding]:
 def _prepared(document: Document) -> Iterator[Finding]:
     request = view_of(document).request()
     yield Finding("request", "request", "; ".join(map(_asked, request.items())), request)
+    claim = table(document, "claim")
+    if other := claim.get("waitsFor"):
+        until = datetime.fromtimestamp(claim["until"], UTC)
+        text = (
+            f"waiting for the pre-deploy steps of execution {other} to end, which they will by "
+            f"{until:%H:%M} UTC"
+        )
+        yield Finding("deployment", "claim", text, dict(claim))
     room = table(document, "room")
     if room.get("deployment"):
         yield Finding("deployment", "room", str(room.get("reason") or ""), dict(room))

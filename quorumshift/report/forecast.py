@@ -393,6 +393,7 @@ class EngineCalls(Protocol):
     has_async_hooks: bool
 
 
+_CLAIM = Change("keeps other executions out", ("dynamodb:PutItem",))
 _BUILD = Change("builds the image", ("codebuild:StartBuild",), COMMIT)
 _REGISTER = Change("registers a revision", ("ecs:RegisterTaskDefinition",), NEW_IMAGE)
 _SNAPSHOT = Change("saves a snapshot", ("s3:PutObject",))
@@ -429,6 +430,7 @@ def changes(
     kinds = dict.fromkeys(row.step.kind for row in path if row.step)
     raft = (f"raft:{kind}" for kind in kinds if kind not in OF_ECS)
     return (
+        _CLAIM,
         *[_BUILD] * builds,
         _REGISTER,
         *[_SNAPSHOT] * saves,

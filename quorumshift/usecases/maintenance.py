@@ -47,8 +47,10 @@ def may_make_a_node_due(event: Mapping[str, Any]) -> bool:
 
 def deploy_again(plan: DuePlan) -> dict[str, object]:
     """Return the request of blue/green: the revision that serves. The plan has waited for a freeze
-    or an approval for as long as it could."""
+    or an approval for as long as it could. AWS won't wait for a firing alarm either, but a zone
+    rebalance can."""
     return {
+        "ignoreFiringAlarms": any(node.due is not Due.WRONG_ZONE for node in plan.nodes),
         "approval": False,
         "overrideFreeze": "AWS is going to stop the nodes",
         "whenBusy": "skip",

@@ -7,12 +7,19 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.config.checks import PRE_DEPLOY, OwnCheck
+from quorumshift.domain.deployment.ownership import LAMBDA_LIMIT_SECONDS
 from quorumshift.domain.deployment.poll import ALARM_OVERRIDE
-from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, PreDeployFailed
+from quorumshift.domain.errors import (
+    DeploymentActive,
+    DeploymentRefused,
+    PreDeployFailed,
+    without_retry_hint,
+)
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.ports.deployments import AlarmReader, DeploymentReader
 from quorumshift.ports.system import Clock
 from quorumshift.ports.traffic import CheckFunctions
+from quorumshift.usecases.ownership import Ownership
 
 _RETRY_SECONDS = 2.0
 
@@ -26,6 +33,7 @@ class PreDeploySteps:
     functions: CheckFunctions
     deployments: DeploymentReader
     alarms: AlarmReader
+    ownership: Ownership
     clock: Clock
 
     def run(self, state: DeployState) -> dict[str, str]:
@@ -43,7 +51,11 @@ class PreDeploySteps:
             "previousTaskDefinition": state.revision.old.rpartition("/")[2],
             "image": state.revision.image,
         }
-        return {step.name: self._run_step(step, event) for step in self.steps}
+        longest = sum(step.seconds for step in self.steps) + LAMBDA_LIMIT_SECONDS
+        self.ownership.begin_steps(state, until=self.clock.now() + longest)
+        messages = {step.name: self._run_step(step, event, state) for step in self.steps}
+        self.ownership.end_steps(state)
+        return messages
 
     def _require_deployable(self, state: DeployState) -> None:
         """Don't run a migration for a deployment that would be rejected or rolled back at once."""
@@ -59,16 +71,22 @@ class PreDeploySteps:
                     f"pre-deploy step was run. To deploy a fix, use {ALARM_OVERRIDE}"
                 )
 
-    def _run_step(self, step: OwnCheck, event: Mapping[str, Any]) -> str:
-        deadline = self.clock.now() + step.seconds
+    def _run_step(self, step: OwnCheck, event: Mapping[str, Any], state: DeployState) -> str:
+        invoked = self.clock.now()
+        deadline = invoked + step.seconds
         answer = self.functions.ask(step.function, event, step.seconds)
         while answer.never_started and (left := deadline - self.clock.now() - _RETRY_SECONDS) > 0:
             self.clock.sleep(_RETRY_SECONDS)
+            invoked = self.clock.now()
             answer = self.functions.ask(step.function, event, left)
         if answer.ok:
             return answer.reason
-        if answer.ok is None and not answer.never_started and self.clock.now() >= deadline:
-            problem = f"timed out after {step.seconds} s, and {step.function} may still be running"
+        problem = f"failed: {answer.reason or 'it returned no reason'}"
+        if answer.may_be_running:
+            if self.clock.now() >= deadline:
+                problem = f"timed out after {step.seconds} s"
+            problem = f"{without_retry_hint(problem)}, and {step.function} may still be running"
+            self.ownership.end_steps(state, until=invoked + LAMBDA_LIMIT_SECONDS)
         else:
-            problem = f"failed: {answer.reason or 'it returned no reason'}"
+            self.ownership.end_steps(state)
         raise PreDeployFailed(f'pre-deploy step "{step.name}" {problem}')

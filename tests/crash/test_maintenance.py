@@ -5,11 +5,13 @@ from dataclasses import replace
 
 import pytest
 
+from quorumshift.config import OwnCheck
 from quorumshift_rehearsal import CODEDEPLOY, ECS
-from tests.crash.aws import when
+from tests.crash.aws import ALARM, when
 from tests.crash.machines import DEPLOY
 from tests.crash.rolling.world import retirement
-from tests.crash.world import BEGAN, World
+from tests.crash.scripted import DENIED, Scripted
+from tests.crash.world import BEGAN
 from tests.sample import SETTINGS
 
 pytestmark = pytest.mark.extended
@@ -17,10 +19,11 @@ pytestmark = pytest.mark.extended
 DAY = 86_400
 
 
-def after_a_notice(engine, days, **settings):
+def after_a_notice(engine, days, prepare=lambda world: None, **settings):
     """Returns the world an hour later, and the tasks that the notice has named."""
-    world = World(engine=engine)
+    world = Scripted(engine=engine)
     world.settings = replace(world.settings, **settings)
+    prepare(world)
     first = list(world.service.tasks)
     with world._wired():
         notice = retirement([f"{SETTINGS.cluster}|{SETTINGS.service}"], BEGAN + days * DAY)
@@ -59,3 +62,22 @@ def test_an_approval_is_awaited_only_while_the_deadline_allows(days, count):
     world, _ = after_a_notice(CODEDEPLOY, days, approve=("before-traffic",))
     assert [one.ended.at for one in deployments(world)] == ["Deployed"] * count
     assert any("AWS is retiring" in text for _, _, text in world.aws.messages)
+
+
+@pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
+def test_a_failing_migration_does_not_block_a_retirement(engine):
+    migration = OwnCheck("migrate", function="migrate", when="pre-deploy")
+    world, _ = after_a_notice(
+        engine, 1, lambda world: world.answer("lambda.invoke", DENIED), checks=(migration,)
+    )
+    assert [one.ended.at for one in deployments(world)] == ["Deployed"]
+
+
+@pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
+@pytest.mark.parametrize(("fires_at", "result"), [(0, "Deployed"), (620, "RolledBack")])
+def test_only_a_new_alarm_rolls_back_a_retirement(engine, fires_at, result):
+    def fire(world):
+        world.hub.after(fires_at, lambda: world.aws.alarms.add(ALARM))
+
+    world, _ = after_a_notice(engine, 7, fire)
+    assert [one.ended.at for one in deployments(world)] == [result]

@@ -197,6 +197,8 @@ def test_the_task_states_are_the_files(machine: str, names: tuple[str, ...]) -> 
     text = (ROOT / "workflows" / "golden" / f"{machine}.asl.json").read_text()
     states = json.loads(text)["States"]
     resources = {k: one["Resource"] for k, one in states.items() if type_of(one) == "Task"}
+    if machine == "deploy":
+        assert resources.pop("PollOtherSteps") == "${ClaimService}"
     assert resources == {name: f"${{{name}}}" for name in names}
 
 

@@ -24,6 +24,7 @@ from quorumshift.domain.deployment.budgets import (
     least_pause,
     pace,
 )
+from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.domain.recovery.rollback import ATTEMPTS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
@@ -60,6 +61,7 @@ def _reached(start: str) -> set[str]:
 def most_events(poll: int, room: int, build: int, deadline: int) -> int:
     """An execution that enters every other state once and waits as long as possible in each."""
     rounds = {
+        "WaitForOtherSteps": math.ceil(LONGEST_STEPS_SECONDS / poll),
         "WaitForRoom": math.ceil(room / poll),
         "WaitForBuild": math.ceil(build / poll),
         "WaitForDeployment": math.ceil(deadline / poll) + MOST_EARLY,
@@ -75,7 +77,7 @@ def most_events(poll: int, room: int, build: int, deadline: int) -> int:
 
 def paced(asked: int, room: int, build: int, deadline: int) -> int:
     rollout = (deadline, EVENTS_PER_POLL)
-    before = ((room, EVENTS_PER_RETRIED_POLL), (build, EVENTS_PER_RETRIED_POLL))
+    before = [(one, EVENTS_PER_RETRIED_POLL) for one in (LONGEST_STEPS_SECONDS, room, build)]
     return pace(asked, (*before, rollout, rollout))
 
 
@@ -83,6 +85,7 @@ def test_no_state_is_passed_again_but_after_a_wait() -> None:
     for name in looped():
         assert any(wait == name or wait in _reached(name) for wait in WAITS)
     assert {name for name in looped() if type_of(STATES[name]) == "Task"} == {
+        "PollOtherSteps",
         "MakeRoom",
         "PollBuild",
         "PollDeployment",
@@ -92,6 +95,7 @@ def test_no_state_is_passed_again_but_after_a_wait() -> None:
 
 def test_a_poll_adds_as_many_events_as_the_budget_assumes() -> None:
     assert {
+        "WaitForOtherSteps": EVENTS_PER_RETRIED_POLL,
         "WaitForRoom": EVENTS_PER_RETRIED_POLL,
         "WaitForBuild": EVENTS_PER_RETRIED_POLL,
         "WaitForDeployment": EVENTS_PER_POLL,

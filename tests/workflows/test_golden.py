@@ -115,7 +115,7 @@ def test_an_inactive_function_is_waited_for_some_minutes(error: str) -> None:
     """Lambda refuses to run a function that nobody has called for 14 days, until its code and its
     network are back (Lambda Developer Guide, "Lambda function states"). The history has no room for
     such tries in two loops, and a deployment would wait for two messages."""
-    few = {"MakeRoom", "PollBuild", "NotifyStarted", "NotifyRollingBack"}
+    few = {"PollOtherSteps", "MakeRoom", "PollBuild", "NotifyStarted", "NotifyRollingBack"}
     for name, state in (states("deploy") | states("handover")).items():
         if type_of(state) != "Task" or name in few:
             continue
@@ -157,7 +157,7 @@ def test_every_task_retries_transient_errors_and_catches_the_rest(
         return
     busy = (
         [("DeploymentActive", "SkipOrFail")]
-        if name in ("VerifyRaft", "RunPreDeploy", "CreateDeployment")
+        if name in ("ClaimService", "VerifyRaft", "RunPreDeploy", "CreateDeployment")
         else []
     )
     assert [(one["ErrorEquals"][0], one["Next"]) for one in passes] == busy
@@ -165,7 +165,7 @@ def test_every_task_retries_transient_errors_and_catches_the_rest(
         retried = {error for one in state["Retry"] for error in one["ErrorEquals"]}
         assert retried == {*INACTIVE, "Lambda.TooManyRequestsException", "Transient"}
         return
-    if name in ("PollBuild", "MakeRoom"):  # which are asked again after a pause anyway
+    if name in ("PollOtherSteps", "PollBuild", "MakeRoom"):  # their loops poll again anyway
         (retry,) = state["Retry"]
         assert set(retry["ErrorEquals"]) == PASSING | DIED
         return

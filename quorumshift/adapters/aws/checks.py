@@ -45,7 +45,9 @@ class LambdaCheckFunctions:
         except (BotoCoreError, ClientError, Transient) as problem:
             cause = problem.__cause__ or problem
             rejected = isinstance(cause, ClientError) and code(cause) in _NOT_READY
-            return Answer(None, shortened(f"could not invoke {function}: {problem}"), rejected)
+            refused = rejected or isinstance(problem, ClientError)  # server errors are Transient
+            reason = shortened(f"could not invoke {function}: {problem}")
+            return Answer(None, reason, never_started=rejected, may_be_running=not refused)
         if answer.get("FunctionError"):
             return Answer(None, shortened(f"{function} failed: {': '.join(error(_json(text)))}"))
         return read_answer(text)

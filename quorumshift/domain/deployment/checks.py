@@ -38,11 +38,13 @@ _SAID = "ownChecks"
 class Answer:
     """The response of one check. ``ok``: ``None`` if it gave no valid response. ``reason``: its
     explanation, or what was received instead. ``never_started``: Lambda temporarily rejected the
-    call, so a retry can't run the function twice."""
+    call, so a retry can't run the function twice. ``may_be_running``: Lambda may have accepted the
+    call, but its response was lost."""
 
     ok: bool | None
     reason: str = ""
     never_started: bool = False
+    may_be_running: bool = False
 
 
 def event(service: str, family: str, test_url: str, deployment: Deployment) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.maintenance.notices import Retirement, retirements_of
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
-from quorumshift.domain.request.request import LONGEST_DESCRIPTION
+from quorumshift.domain.request.request import LONGEST_DESCRIPTION, MAINTENANCE
 from quorumshift.domain.rules import Due, Gate, Rule
 from quorumshift.domain.text import and_list
 
@@ -109,7 +109,7 @@ class DuePlan:
     def description(self, names: Mapping[str, str]) -> dict[str, str]:
         """Return the keys of a request that say why it is made. ``names``: address → node."""
         why = named(due_text(self.first), names)
-        return {"description": why[:LONGEST_DESCRIPTION], "initiator": "AWS"}
+        return {"description": why[:LONGEST_DESCRIPTION], "initiator": MAINTENANCE}
 
     def cause_to_report(self) -> str:
         """Return the cause under which the wait is reported: once, and daily when it is urgent.

@@ -45,6 +45,8 @@ CURRENT = "current"
 PREVIOUS = "previous"
 SCHEDULE = "schedule"
 """The initiator of the scheduled canary."""
+MAINTENANCE = "AWS"
+"""The initiator of the redeployments that we start for a task retirement or a zone rebalance."""
 FAIL, SKIP, REPLACE = "fail", "skip", "replace"
 """What to do while another deployment is in progress. ``REPLACE``: stop it first."""
 WHEN_BUSY = (FAIL, SKIP, REPLACE)
@@ -109,9 +111,26 @@ class Request:
         return self.task_definition == PREVIOUS or self.ignore_alarms
 
     @property
+    def is_rollback(self) -> bool:
+        """Whether the request returns to a revision that has served before."""
+        return self.goes_back or self.as_served
+
+    @property
+    def is_maintenance(self) -> bool:
+        """Whether we started this redeployment, for a task retirement or a zone rebalance."""
+        has_target = self.source or self.image or self.task_definition
+        return self.initiator == MAINTENANCE and not has_target
+
+    @property
     def runs_pre_deploy(self) -> bool:
-        """Whether pre-deploy steps apply. A broken migration must not block a rollback."""
-        return not (self.goes_back or self.as_served)
+        """Whether pre-deploy steps apply. An old image's migration can fail on a newer database,
+        and that must block neither a rollback nor maintenance."""
+        return not (self.is_rollback or self.is_maintenance)
+
+    @property
+    def replaces_preparation(self) -> bool:
+        """Whether the request takes over from an execution that has no deployment yet."""
+        return self.when_busy == REPLACE or (self.is_rollback and self.when_busy != SKIP)
 
     def what(self) -> str:
         """Describe what is requested, in a few words."""

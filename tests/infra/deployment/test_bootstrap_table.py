@@ -13,19 +13,24 @@ pytestmark = pytest.mark.extended
 TABLE = "AWS::DynamoDB::Table"
 
 
+def bootstrap_tables(template):
+    return [name for name in template.of(TABLE) if name.startswith("Bootstrap")]
+
+
 def rights(template):
     return {
         (state, action, where.rpartition(":")[2])
         for state in FUNCTIONS
         for action, resources in template.granted(role(template, state)).items()
         for where in resources
-        if action.startswith("dynamodb:")
+        if action.startswith("dynamodb:") and not where.endswith("-owner")
     }
 
 
 def test_three_functions_may_read_and_write_the_item():
     template = Template(merged(synthesized(HTTP, BOOTSTRAPPED)))
-    table = f"table/{template.one(TABLE)['TableName']}"
+    (name,) = bootstrap_tables(template)
+    table = f"table/{template.resources[name]['Properties']['TableName']}"
     assert rights(template) == {
         (state, f"dynamodb:{verb}", table)
         for state in (RECONCILE, KEEP, RECOVER)
@@ -34,13 +39,13 @@ def test_three_functions_may_read_and_write_the_item():
 
 
 def test_without_the_key_there_is_no_table(snaketron):
-    assert not snaketron.of(TABLE)
-    assert "dynamodb:" not in str(snaketron.resources)
+    assert not bootstrap_tables(snaketron)
+    assert not rights(snaketron)
 
 
 def test_the_first_tasks_start_after_their_rule_and_the_table_even_without_reconcile():
     template = Template(merged(synthesized(HTTP, BOOTSTRAPPED | BY_ECS | WITHOUT_RECONCILE)))
     (rule,) = [name for name in template.of("AWS::Events::Rule") if "Reconciliation" in name]
-    (service,), (table,) = template.of("AWS::ECS::Service"), template.of(TABLE)
+    (service,), (table,) = template.of("AWS::ECS::Service"), bootstrap_tables(template)
     assert rule in template.resources[service]["DependsOn"]
     assert table in template.resources[rule]["DependsOn"]

@@ -72,7 +72,7 @@ def test_the_functions_exist_before_the_service_that_asks_them() -> None:
     (service,) = (one for one in resources.values() if one["Type"] == "AWS::ECS::Service")
     needed = ("AWS::Lambda::Function", "AWS::StepFunctions::StateMachine")
     there = {name for name, one in resources.items() if one["Type"] in needed}
-    assert len(there) == 37
+    assert len(there) == 38
     assert there <= set(service["DependsOn"])
 
 

@@ -19,6 +19,7 @@ from quorumshift.function_specs import (
     FUNCTIONS,
     NOTIFY_SECONDS,
     PASS_TO_ECS,
+    READ_OWNER,
     READ_SECRET,
     SPECS,
     Need,
@@ -55,7 +56,7 @@ def role(template: Template, state: str) -> str:
 
 def test_every_state_has_a_function_and_every_function_a_state(template: Template) -> None:
     assert set(functions(template)) == {NAMES.function(state) for state in FUNCTIONS}
-    assert len(FUNCTIONS) == 34
+    assert len(FUNCTIONS) == 35
 
 
 def test_what_restores_a_snapshot_has_no_less_than_what_saves_it(template: Template) -> None:
@@ -97,7 +98,8 @@ def test_a_function_times_out_before_its_state(template: Template, name: str) ->
         state: body for state, body in json.loads(text)["States"].items() if type_of(body) == "Task"
     }
     for state, body in tasks.items():
-        assert functions(template)[NAMES.function(state)]["Timeout"] < body["TimeoutSeconds"], state
+        function = NAMES.function(body["Resource"].strip("${}"))
+        assert functions(template)[function]["Timeout"] < body["TimeoutSeconds"], state
 
 
 SAYS_WHY = 10
@@ -182,6 +184,12 @@ def test_what_the_adapters_call_is_granted_and_nothing_else() -> None:
     } == called_by_adapters() - CALLED_ELSEWHERE
 
 
+def test_the_owner_table_needs_no_vpc_endpoint() -> None:
+    users = [spec for spec in EVERY_SPEC if READ_OWNER in spec.actions]
+    assert users
+    assert [spec.name for spec in users if spec.reaches_nodes] == []
+
+
 def called_by_adapters() -> set[str]:
     """IAM actions of the calls in the functions' adapters, read from the source."""
     services = {"autoscaling": "application-autoscaling", "elbv2": "elasticloadbalancing"}
@@ -190,7 +198,7 @@ def called_by_adapters() -> set[str]:
         name: name
         for name in (
             *("cloudwatch", "codebuild", "codedeploy", "ecr", "ecs", "logs"),
-            *("secretsmanager", "sns", "sqs"),
+            *("dynamodb", "secretsmanager", "sns", "sqs"),
         )
     }
     unbound = r"(?=cloudwatch\.|logs\.(?:put|get)_)"  # a function's parameter is the client

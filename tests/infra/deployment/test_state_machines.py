@@ -52,6 +52,8 @@ def test_every_task_is_given_the_function_of_its_own_name(template: Template, na
     resources = {
         state: body["Resource"] for state, body in states.items() if type_of(body) == "Task"
     }
+    if name == NAMES.deploy:
+        assert resources.pop("PollOtherSteps") == "${ClaimService}"
     assert resources == {state: f"${{{state}}}" for state in MACHINES[name][0]}
     used = re.findall(r"\$\{(\w+)\}", properties["DefinitionString"])
     assert set(used) == set(properties["DefinitionSubstitutions"])

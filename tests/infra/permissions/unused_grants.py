@@ -140,7 +140,11 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "codedeploy:BatchGetDeployments": _IN_THE_WAY,
         "codedeploy:ListDeployments": _IN_THE_WAY,
     },
-    "RunPreDeploy": dict.fromkeys(_SPECS["RunPreDeploy"].actions, _PRE_DEPLOY),
+    "RunPreDeploy": dict.fromkeys(map(action_of, _SPECS["RunPreDeploy"].actions), _PRE_DEPLOY),
+    "ClaimService": {
+        "codedeploy:BatchGetDeployments": _IN_THE_WAY,
+        "states:DescribeExecution": "checks whether an owner without a deployment is still running",
+    },
     "CreateDeployment": {
         "codedeploy:GetDeploymentGroup": _FIRING,
         "codedeploy:GetApplicationRevision": _REVISION,

@@ -67,6 +67,12 @@ class StepFunctionsExecutions:
         """Describe one execution."""
         return read_execution(self._stepfunctions.describe_execution(executionArn=arn))
 
+    def is_running(self, arn: str) -> bool:
+        """Whether an execution that is known to have started is still running. Step Functions
+        forgets an execution 90 days after its end."""
+        execution = self.find(arn)
+        return execution is not None and execution.running
+
     def latest(self) -> Execution | None:
         """The newest running execution, or else the last one. One that was refused or skipped must
         not hide the deployment that was in its way."""

@@ -1,0 +1,90 @@
+"""Decides which execution owns a blue/green service.
+
+CodeDeploy and ECS know about a release only once its deployment exists. Until then, while it builds
+and runs pre-deploy steps, the :class:`Owner` record keeps other executions out.
+
+An execution replaces the owner by overwriting the record. The old owner finds that out before its
+next build poll, its pre-deploy steps or its deployment, and ends. Work that it has already started
+can't be cancelled, even by aborting the execution, so the record also tells the new owner what to
+wait for.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from quorumshift.domain.errors import DeploymentActive, StoppedForAnother
+
+LAMBDA_LIMIT_SECONDS = 900
+"""How long a Lambda function can keep running after its caller has lost track of it."""
+LONGEST_STEPS_SECONDS = 2 * LAMBDA_LIMIT_SECONDS
+"""How long pre-deploy steps can run, if the last one starts just before our function times out."""
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """Work in progress for an ``execution`` (its ARN). Even if nobody reports its end, it's
+    certainly over at ``until``, in epoch seconds."""
+
+    execution: str = ""
+    until: float = 0.0
+
+    def blocks(self, execution: str, now: float) -> bool:
+        """Whether this is another execution's work, and may still be in progress."""
+        return self.execution != execution and now < self.until
+
+
+@dataclass(frozen=True, slots=True)
+class Owner:
+    """The stored record.
+
+    ``execution``: the ARN of the last execution that claimed the service.
+    ``started``: that execution's start time, in epoch seconds.
+    ``has_deployment``: it has created its deployment, which keeps other executions out from then
+    on. An execution that is only verifying its result must not block a fix.
+    ``steps``: the last run of the pre-deploy steps.
+    ``creation``: the last attempt to create a deployment.
+    """
+
+    execution: str = ""
+    started: float = 0.0
+    has_deployment: bool = False
+    steps: Work = Work()
+    creation: Work = Work()
+
+
+def take_ownership(
+    owner: Owner, execution: str, started: float, *, owner_is_preparing: bool, replaces: bool
+) -> Owner:
+    """Return the record with ``execution`` as the owner.
+
+    ``owner_is_preparing``: the current owner is running, and has no deployment yet. ``replaces``:
+    the request may take over from it. Raises ``DeploymentActive`` if it may not.
+    """
+    if owner_is_preparing and not (replaces and started >= owner.started):
+        raise DeploymentActive(describe_busy_owner(execution_name(owner.execution)))
+    return replace(owner, execution=execution, started=started, has_deployment=False)
+
+
+def require_ownership(owner: Owner, execution: str) -> Owner:
+    """Return the record, or raise ``StoppedForAnother`` if another execution has taken over."""
+    if owner.execution != execution:
+        name = execution_name(owner.execution)
+        raise StoppedForAnother(
+            f"execution {name} replaced this one before it created a deployment. To follow that "
+            f"execution, run `quorumshift watch {name}`"
+        )
+    return owner
+
+
+def describe_busy_owner(name: str) -> str:
+    """Explain that the execution with this name is in the way, and what to do about it."""
+    return (
+        f"execution {name} is preparing a deployment. Wait for it to finish (`quorumshift watch "
+        f"{name}`), stop it (`quorumshift stop {name}`), or deploy with --replace"
+    )
+
+
+def execution_name(arn: str) -> str:
+    """Return the name in an execution's ARN."""
+    return arn.rpartition(":")[2]

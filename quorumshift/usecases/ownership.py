@@ -1,0 +1,180 @@
+"""Stores which execution owns a blue/green service; see ``domain/deployment/ownership.py``.
+
+Every change is a conditional write, so only one of two simultaneous claims succeeds. Nothing has
+to release a claim, because it counts only while its execution is running.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from quorumshift.domain.data import from_partial_json, to_json
+from quorumshift.domain.deployment.ownership import (
+    Owner,
+    Work,
+    execution_name,
+    require_ownership,
+    take_ownership,
+)
+from quorumshift.domain.errors import DeploymentActive, StoppedForAnother, Transient
+from quorumshift.domain.execution_state import Claim, DeployState
+from quorumshift.domain.request.request import REPLACE
+from quorumshift.logs import logger
+from quorumshift.ports.deployments import DeploymentReader
+from quorumshift.ports.system import Clock, Table
+from quorumshift.usecases.retries import IN_FLIGHT_SECONDS, PAUSE, RetryBudget
+
+_KEY = "owner"
+_WRITE_ATTEMPTS = 5
+_RECORD_SECONDS = 30.0
+"""How long to keep trying to record that the pre-deploy steps have ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Ownership:
+    """Claims the service for an execution, and checks the claim before each step that matters.
+
+    ``is_running``: takes an execution's ARN. An execution without a claim isn't checked: it's a
+    guard's, it began before an upgrade, or it's a rollback that couldn't reach the table.
+    """
+
+    table: Table
+    is_running: Callable[[str], bool]
+    deployments: DeploymentReader
+    clock: Clock
+
+    def claim(self, state: DeployState) -> Claim:
+        """Make the execution the owner, or check that it still is, and report what it must wait
+        for. Raises ``DeploymentActive``, ``StoppedForAnother`` and ``Transient``."""
+        execution = state.execution.id
+        with _optional_for_rollback(state):
+            if state.claim.owns:
+                owner = self._read_as_owner(execution)
+            else:
+                owner = self._update(lambda owner: self._take(owner, state))
+            # The next states can't see a deployment that is still being created.
+            while owner.creation.blocks(execution, self.clock.now()):
+                self.clock.sleep(PAUSE)
+                owner = self._read_as_owner(execution)
+            if state.pre_deploy and owner.steps.blocks(execution, self.clock.now()):
+                return Claim(True, execution_name(owner.steps.execution), owner.steps.until)
+            return Claim(owns=True)
+        return Claim()
+
+    def check_during_build(self, state: DeployState) -> None:
+        """Raise ``StoppedForAnother`` if the execution has been replaced. A build is harmless, so
+        it continues if the table can't be read."""
+        if not state.claim.owns:
+            return
+        try:
+            self._read_as_owner(state.execution.id)
+        except Transient as error:
+            logger.warning("Could not check who owns the service: %s", error)
+
+    def begin_steps(self, state: DeployState, until: float) -> None:
+        """Record that the pre-deploy steps are starting, and may run until this time. Raises
+        ``StoppedForAnother`` and ``Transient``."""
+        if not state.claim.owns:
+            return
+        work = Work(state.execution.id, until)
+        self._update(lambda owner: replace(require_ownership(owner, work.execution), steps=work))
+
+    def end_steps(self, state: DeployState, until: float = 0.0) -> None:
+        """Record that the pre-deploy steps have ended, or will have by ``until``. If that fails,
+        the next execution waits until the time given to :meth:`begin_steps`."""
+        if not state.claim.owns:
+            return
+        work = Work(state.execution.id, until)
+
+        def end(owner: Owner) -> Owner:
+            return replace(owner, steps=work) if owner.steps.execution == work.execution else owner
+
+        retries = RetryBudget(self.clock, self.clock.now() + _RECORD_SECONDS)
+        try:
+            retries.call(lambda: self._update(end))
+        except Transient as error:
+            logger.warning("Could not record that the pre-deploy steps have ended: %s", error)
+
+    def begin_creation(self, state: DeployState) -> None:
+        """Record that the deployment is being created. Raises ``StoppedForAnother`` and
+        ``Transient``."""
+        if not state.claim.owns:
+            return
+        execution = state.execution
+        work = Work(execution.id, self.clock.now() + IN_FLIGHT_SECONDS)
+        try:
+            with _optional_for_rollback(state):
+                self._update(
+                    lambda owner: replace(require_ownership(owner, execution.id), creation=work)
+                )
+        except (StoppedForAnother, Transient):
+            # If an earlier attempt created the deployment, this execution has to follow it.
+            if not self.deployments.of_execution(execution.id, execution.start_time):
+                raise
+
+    def end_creation(self, state: DeployState) -> None:
+        """Record that the deployment exists. If that fails, the claim ends with the execution."""
+        if not state.claim.owns:
+            return
+
+        def end(owner: Owner) -> Owner:
+            if owner.creation.execution == state.execution.id:
+                owner = replace(owner, creation=Work())
+            if owner.execution == state.execution.id:
+                owner = replace(owner, has_deployment=True)
+            return owner
+
+        try:
+            self._update(end)
+        except Transient as error:
+            logger.warning("Could not record that the deployment exists: %s", error)
+
+    def _take(self, owner: Owner, state: DeployState) -> Owner:
+        execution, request = state.execution, state.request
+        if owner.execution == execution.id:
+            return owner
+        if request.when_busy != REPLACE and (other := self.deployments.active()):
+            raise DeploymentActive(
+                f"deployment {other} is in progress; wait for it to finish or stop it, then deploy "
+                "again"
+            )
+        may_be_preparing = bool(owner.execution) and not owner.has_deployment
+        return take_ownership(
+            owner,
+            execution.id,
+            datetime.fromisoformat(execution.start_time).timestamp(),
+            owner_is_preparing=may_be_preparing and self.is_running(owner.execution),
+            replaces=request.replaces_preparation,
+        )
+
+    def _read_as_owner(self, execution: str) -> Owner:
+        return require_ownership(_parse(self.table.get(_KEY).text), execution)
+
+    def _update(self, change: Callable[[Owner], Owner]) -> Owner:
+        """Apply ``change`` to the record. If another write comes first, decide again."""
+        for _ in range(_WRITE_ATTEMPTS):
+            item = self.table.get(_KEY)
+            owner = change(_parse(item.text))
+            if self.table.put(_KEY, json.dumps(to_json(owner)), over=item.serial):
+                return owner
+        raise Transient("several other executions are claiming the service; try again")
+
+
+def _parse(text: str) -> Owner:
+    return from_partial_json(Owner, json.loads(text or "{}"))
+
+
+@contextmanager
+def _optional_for_rollback(state: DeployState) -> Iterator[None]:
+    """Let a rollback continue during a DynamoDB outage. It runs no pre-deploy steps, and it's
+    still refused if another deployment exists."""
+    try:
+        yield
+    except Transient as error:
+        if not state.request.is_rollback:
+            raise
+        logger.warning("Rolling back without checking who owns the service: %s", error)

@@ -1,0 +1,182 @@
+"""Only one execution owns a blue/green service, even while it builds or runs pre-deploy steps."""
+
+import io
+import itertools
+import json
+
+import pytest
+
+from quorumshift.config import OwnCheck
+from quorumshift.domain.errors import Transient
+from tests.crash.machines import DEPLOY
+from tests.crash.scripted import DENIED, DOWN, IMAGE, Scripted
+from tests.crash.source import SOURCE
+
+pytestmark = pytest.mark.extended
+
+FIX = IMAGE[:-64] + "4" * 64
+CANARY = {"taskDefinition": "current", "initiator": "schedule", "whenBusy": "skip"}
+ROLLBACK = {"taskDefinition": "sample:11", "asServed": True}
+
+
+class Team(Scripted):
+    """Starts several executions. Times are in seconds, and a build takes 240."""
+
+    def start(self, at, name, request):
+        self.hub.after(at, lambda: self.begin(name, request))
+
+    def abort(self, at, name):
+        self.hub.after(at, lambda: self.machines.stop(self.execution(name)))
+
+    def add_migration(self, seconds=240, first_response=None):
+        """Add a pre-deploy step. ``migrations`` lists each run's execution, start and end."""
+        self.migrations = []
+        step = OwnCheck("migrate", function="migrate", seconds=600, when="pre-deploy")
+        self.configure(checks=(step,))
+
+        def invoke(Payload, **_):
+            start = self.hub.now - self.began
+            self.migrations.append((json.loads(Payload)["execution"], start, start + seconds))
+            if first_response and len(self.migrations) == 1:
+                return first_response
+            self.hub.sleep(seconds)
+            return {"Payload": io.BytesIO(b'{"ok": true}')}
+
+        self.answer("lambda.invoke", invoke)
+
+    def play(self, seconds=1200):
+        """Return each execution's error or, if it has none, its last state or status."""
+        with self._wired():
+            self.hub.run(lambda: False, seconds)
+            ends = {
+                one.name: one.ended.error or one.ended.at if one.ended else one.status
+                for one in self.machines.all.values()
+                if one.machine == DEPLOY
+            }
+            self.hub.close()
+        assert self.watcher.wrong == {}
+        return ends
+
+    def execution(self, name):
+        return self.machines.all[f"{DEPLOY}/{name}"]
+
+    @property
+    def serving_image(self):
+        return self.aws.source.revisions[self.service.primary.revision]
+
+    def assert_migrated_in_turn(self, *executions):
+        assert [name for name, _, _ in self.migrations] == list(executions)
+        for (_, _, end), (_, start, _) in itertools.pairwise(self.migrations):
+            assert end <= start
+
+
+@pytest.fixture(params=["codedeploy", "ecs"])
+def team(request):
+    return Team(engine=request.param)
+
+
+def test_replace_cancels_a_build(team):
+    team.start(0, "bad", {"source": SOURCE})
+    team.start(70, "fix", {"image": FIX, "whenBusy": "replace"})
+    assert team.play() == {"bad": "StoppedForAnother", "fix": "Deployed"}
+    assert [build.status for build in team.aws.source.builds.values()] == ["STOPPED"]
+    assert team.serving_image == FIX
+    assert "execution fix" in team.execution("bad").ended.cause
+
+
+def test_replace_waits_for_a_migration_and_the_replaced_release_deploys_nothing(team):
+    team.add_migration()
+    team.start(0, "bad", {"image": IMAGE})
+    team.start(70, "fix", {"image": FIX, "whenBusy": "replace"})
+    assert team.play() == {"bad": "StoppedForAnother", "fix": "Deployed"}
+    team.assert_migrated_in_turn("bad", "fix")
+    assert len(team.engine.all) == 1
+    assert "pre-deploy steps are not undone" in team.execution("bad").ended.cause
+
+
+def test_the_canary_and_a_second_release_give_way_to_a_migration(team):
+    team.add_migration()
+    team.start(0, "release", {"image": IMAGE})
+    team.start(70, "canary", CANARY)
+    team.start(80, "second", {"image": FIX})
+    assert team.play() == {"release": "Deployed", "canary": "Skipped", "second": "DeploymentActive"}
+    team.assert_migrated_in_turn("release")
+    assert "quorumshift stop release" in team.execution("second").ended.cause
+
+
+def test_only_one_of_two_simultaneous_executions_migrates(team):
+    team.add_migration()
+    team.start(0, "first", {"image": IMAGE})
+    team.start(0, "second", {"image": FIX})
+    assert sorted(team.play().values()) == ["Deployed", "DeploymentActive"]
+    assert len(team.migrations) == 1
+
+
+@pytest.mark.parametrize("at", [0.1 * tenths for tenths in range(1, 40, 3)], ids="{:.1f}".format)
+def test_replace_wins_while_the_other_deployment_is_being_created(at):
+    team = Team()
+    team.start(0, "bad", {"image": IMAGE})
+    team.start(at, "fix", {"image": FIX, "whenBusy": "replace"})
+    assert team.play() == {"bad": "StoppedForAnother", "fix": "Deployed"}
+
+
+def test_the_latest_of_several_replacements_wins():
+    team = Team()
+    team.add_migration()
+    team.start(0, "bad", {"image": IMAGE})
+    team.start(50, "worse", {"image": IMAGE, "whenBusy": "replace"})
+    team.start(100, "fix", {"image": FIX, "whenBusy": "replace"})
+    ends = team.play()
+    assert ends == {"bad": "StoppedForAnother", "worse": "StoppedForAnother", "fix": "Deployed"}
+    team.assert_migrated_in_turn("bad", "fix")
+
+
+def test_an_aborted_build_does_not_block_the_next_execution(team):
+    team.start(0, "aborted", {"source": SOURCE})
+    team.abort(60, "aborted")
+    team.start(61, "next", {"image": FIX})
+    assert team.play() == {"aborted": "ABORTED", "next": "Deployed"}
+
+
+def test_the_next_execution_waits_for_the_migration_of_an_aborted_one(team):
+    team.add_migration()
+    team.start(0, "aborted", {"image": IMAGE})
+    team.abort(60, "aborted")
+    team.start(61, "next", {"image": FIX})
+    assert team.play() == {"aborted": "ABORTED", "next": "Deployed"}
+    team.assert_migrated_in_turn("aborted", "next")
+
+
+def test_a_migration_whose_connection_dropped_counts_as_running_until_lambda_ends_it():
+    team = Team()
+    team.add_migration(seconds=500, first_response=Transient("connection reset"))
+    team.start(0, "dropped", {"image": IMAGE})
+    team.start(60, "next", {"image": IMAGE})
+    assert team.play(2000) == {"dropped": "PreDeployFailed", "next": "Deployed"}
+    team.assert_migrated_in_turn("dropped", "next")
+    assert "may still be running" in team.execution("dropped").ended.cause
+
+
+def test_a_migration_that_lambda_refused_delays_nobody():
+    team = Team()
+    team.add_migration(seconds=1, first_response=DENIED)
+    team.start(0, "refused", {"image": IMAGE})
+    team.start(60, "next", {"image": IMAGE})
+    assert team.play(400) == {"refused": "PreDeployFailed", "next": "Deployed"}
+
+
+def test_a_rollback_replaces_a_migrating_release_without_waiting(team):
+    team.add_migration(seconds=500)
+    team.start(0, "release", {"image": IMAGE})
+    team.start(60, "rollback", ROLLBACK)
+    assert team.play() == {"release": "StoppedForAnother", "rollback": "Deployed"}
+    assert team.execution("rollback").stopped < team.began + 500
+
+
+def test_only_a_rollback_starts_while_dynamodb_is_down():
+    team = Team()
+    team.answer("dynamodb.get_item", DOWN)
+    team.start(0, "release", {"image": IMAGE})
+    team.start(10, "rollback", ROLLBACK)
+    assert team.play() == {"release": "Transient", "rollback": "Deployed"}
+    assert "DynamoDB table" in team.execution("release").ended.cause
