@@ -15,6 +15,9 @@ inputs:
   task-definition:
     description: "What to deploy: current, previous, family:revision, a revision's ARN, or the path of a JSON file to register"
     default: ""
+  apply-settings:
+    description: "true: deploy the task settings that a stack update left pending, with the serving image unless you set image or source"
+    default: ""
   every-node:
     description: "true: with a service for each node, the others get what task-definition changes in the first"
     default: ""
@@ -97,6 +100,7 @@ runs:
         QUORUMSHIFT_DEPLOYMENT_CONFIG: ${{ inputs.deployment-config }}
         QUORUMSHIFT_IRREVERSIBLE: ${{ inputs.irreversible }}
         QUORUMSHIFT_OVERRIDE_FREEZE: ${{ inputs.override-freeze }}
+        QUORUMSHIFT_APPLY_SETTINGS: ${{ inputs.apply-settings }}
         QUORUMSHIFT_EVERY_NODE: ${{ inputs.every-node }}
         QUORUMSHIFT_IGNORE_FIRING_ALARMS: ${{ inputs.ignore-firing-alarms }}
         QUORUMSHIFT_WHEN_BUSY: ${{ inputs.when-busy }}

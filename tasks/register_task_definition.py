@@ -26,7 +26,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if choice.refusals:
         raise InvalidRequest(choice.refusals[0])
     warnings = [*choice.warnings]
-    if (request.image or request.source) and not request.task_definition:
+    if (request.image or request.source) and not (
+        request.task_definition or request.apply_settings
+    ):
         warnings += revisions.passed_over(choice.live)
     to, new = choice.base, False
     if choice.copy:

@@ -6,6 +6,7 @@ creates the service, too. That is why the service is in the deployment stack, af
 
 The template names the task definition by its family, and nothing here depends on which revision or
 which target group serves. So an update that changes nothing of the service starts no deployment.
+Any other update keeps the serving image, because of ``KeepRevision``.
 
 A deployment, not a stack, gives an existing service to ECS. If CloudFormation changed the
 controller and a hook failed, it would try to change it back, which ECS refuses.
@@ -30,6 +31,7 @@ from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import exact_role
 from infra.resources import TargetGroupNames, TrafficResources
 from infra.service.ecs_service import rebalancing, track
+from infra.service.keep_revision import KeepRevision
 from quorumshift.config import Configuration
 from quorumshift.config.adopt import Adopt
 from quorumshift.domain.deployment.existing_service import ExistingService
@@ -214,6 +216,7 @@ class EcsController(Construct):
                 )
             ),
         )
+        KeepRevision(self, names, made, of.service.task_roles)
         if configuration.scaling.enabled:
             self._scale(configuration, made)
 
@@ -250,7 +253,7 @@ def _deployments(
 ) -> ecs.CfnService.DeploymentConfigurationProperty:
     """Build the deployment configuration. Strategy and bake time are constant, because each of our
     deployments sets its own. Changing them would change the service: CloudFormation would send all
-    its properties, and so deploy the newest revision."""
+    its properties, which can start a deployment."""
     kind = ecs.CfnService
     return kind.DeploymentConfigurationProperty(
         strategy=BLUE_GREEN,

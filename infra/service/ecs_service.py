@@ -4,7 +4,7 @@ A service that is created for ECS's own deployments is in the deployment stack, 
 with the hooks (``infra/engines/ecs.py``).
 
 One without a load balancer is created for rolling deployments. Its template, too, names the task
-definition by its family, so that an update of the stack does not go back to the first revision.
+definition by its family, and ``KeepRevision`` makes that mean the serving revision.
 
 All others are created with the CODE_DEPLOY controller. After the first deployment CodeDeploy
 manages the service's task definition, load balancers and network configuration, and ECS refuses to
@@ -16,6 +16,7 @@ may give the service to ECS, and the template stays as it is.
 from __future__ import annotations
 
 from shlex import quote
+from typing import cast
 
 from aws_cdk import CfnOutput, Duration, Fn, RemovalPolicy, Stack
 from aws_cdk import aws_ec2 as ec2
@@ -33,11 +34,13 @@ from infra.deployment.engine import resources_of
 from infra.permissions.grants import Arns, Grants
 from infra.permissions.roles import WITHOUT_RESOURCE_REASON, accept, accept_wildcards, narrow
 from infra.resources import NetworkResources, ServiceResources
+from infra.service.keep_revision import KeepRevision
 from infra.service.load_balancing import LoadBalancing
 from quorumshift.config import Configuration, Service
 from quorumshift.config.keys import ARM64
 from quorumshift.config.service import INCLUDED_DISK_GIB
 from quorumshift.domain.request.images import private_registry
+from quorumshift.domain.request.provenance import STACK_TAG
 from quorumshift.names import Names
 from quorumshift.registry import server_kind
 
@@ -69,6 +72,7 @@ class EcsService(Construct):
         definition = self._task_definition()
         cluster = self._cluster(vpc)
         registry = self._registry(vpc) if configuration.peers_name else None
+        task_roles = (definition.task_role.role_arn, definition.obtain_execution_role().role_arn)
         name = ""
         if not configuration.created_for_ecs:
             service = self._service(cluster, definition, network)
@@ -78,7 +82,9 @@ class EcsService(Construct):
                 # dependency by itself, except for adopted groups.
                 service.node.add_dependency(*balancing.listeners)
             else:  # the CDK does this by itself for CodeDeploy only
-                service.node.default_child.task_definition = names.family  # ty: ignore[invalid-assignment] # it is a CfnService
+                resource = cast(ecs.CfnService, service.node.default_child)
+                resource.task_definition = names.family
+                KeepRevision(self, names, resource, task_roles).node.add_dependency(definition)
                 service.node.add_dependency(definition)
             if registry:
                 service.associate_cloud_map_service(service=registry)
@@ -91,10 +97,7 @@ class EcsService(Construct):
         self.resources = ServiceResources(
             name=name,
             registry=registry.service_arn if registry else "",
-            task_roles=(
-                definition.task_role.role_arn,
-                definition.obtain_execution_role().role_arn,
-            ),
+            task_roles=task_roles,
         )
 
     def _exported_name(self) -> str:
@@ -155,6 +158,8 @@ class EcsService(Construct):
         )
         # Otherwise an update would deregister the previous revision, which may still serve.
         definition.apply_removal_policy(RemovalPolicy.RETAIN)
+        resource = cast(ecs.CfnTaskDefinition, definition.node.default_child)
+        resource.tags.set_tag(STACK_TAG, service.image_tag)
         accept(
             definition,
             "ECS2",

@@ -19,15 +19,14 @@ from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_elasticloadbalancingv2 as elb
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
-from aws_cdk import aws_logs as logs
 from aws_cdk import aws_s3 as s3
 from constructs import Construct
 
 from infra import resources as imported_resources
-from infra.permissions.grants import Arns, allow
-from infra.permissions.roles import accept, exact_role
+from infra.permissions.grants import allow
+from infra.permissions.roles import accept
 from infra.resources import NetworkResources, TargetGroupNames, TrafficResources, balancer_name
-from quorumshift import bundle
+from infra.service.inline_function import RESPONSE_SECONDS, create_inline_function
 from quorumshift.config import Configuration
 from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD
 from quorumshift.names import Names
@@ -44,9 +43,7 @@ would keep clients on blue after the traffic has moved. This does not depend on 
 because a listener that changes gets its first weights again."""
 KEPT_DAYS = 90
 Route = elb.CfnListener | elb.CfnListenerRule
-_CODE = bundle.sources() / "quorumshift" / "adapters" / "aws" / "listener_guard.py"
 _READS = ("DescribeListeners", "DescribeRules", "DescribeTargetGroups")
-_SECONDS = 60
 
 
 class LoadBalancing(Construct):
@@ -329,7 +326,7 @@ class ListenerGuard(Construct):
             type="AWS::CloudFormation::CustomResource",
             properties={
                 "ServiceToken": self._function(names, digest).function_arn,
-                "ServiceTimeout": 5 * _SECONDS,
+                "ServiceTimeout": RESPONSE_SECONDS,
                 "Green": green,
                 "Routes": list(routes.values()),
                 "Properties": digest,
@@ -341,44 +338,15 @@ class ListenerGuard(Construct):
             route.add_resource_dependency(guard)
 
     def _function(self, names: Names, digest: str) -> lambda_.Function:
-        name = f"{names.root}-listener-guard"
-        group = f"/aws/lambda/{name}"
-        streams = Arns(Stack.of(self), names).log_streams(group)
-        function = lambda_.Function(
+        return create_inline_function(
             self,
-            "Function",
-            function_name=name,
+            names,
+            "listener_guard",
             # The function is idle for months. The digest forces an update, which reactivates it.
             description=f"Blocks stack updates that would reset the listener weights ({digest})",
-            runtime=lambda_.Runtime.PYTHON_3_12,
-            code=lambda_.Code.from_inline(_CODE.read_text(encoding="utf-8")),
-            handler="index.handler",
-            timeout=Duration.seconds(_SECONDS),
-            memory_size=256,
-            log_group=logs.LogGroup(
-                self,
-                "Logs",
-                log_group_name=group,
-                retention=logs.RetentionDays.ONE_MONTH,
-                removal_policy=RemovalPolicy.DESTROY,
-            ),
-            role=exact_role(
-                self,
-                "Role",
-                service="lambda",
-                says_for_whom=False,
-                description=f"{name}: reads the listeners' weights",
-                statements=[
-                    *(allow(f"elasticloadbalancing:{verb}", "*") for verb in _READS),
-                    *(
-                        allow(f"logs:{verb}", streams)
-                        for verb in ("CreateLogStream", "PutLogEvents")
-                    ),
-                ],
-            ),
+            role_description="reads the listeners' weights",
+            statements=[allow(f"elasticloadbalancing:{verb}", "*") for verb in _READS],
         )
-        accept(function, "L1", "same runtime as the other functions, supported until October 2028")
-        return function
 
 
 def _properties(route: Route) -> list[object]:

@@ -332,6 +332,7 @@ class _Stage(TypedDict):
 
 class _Held(TypedDict, total=False):
     hold: Hold | None
+    pendingSettings: str
     risk: str
     unlock: Unlock | None
     paused: str
@@ -360,6 +361,7 @@ class Status(_Held):
     ``gaps``: why the quorum is not guarded.
     ``trouble``: why the cluster could not be observed, or empty.
     ``hold``: only with rolling deployments: the one that is held.
+    ``pendingSettings``: only if a stack update left task settings pending: how to apply them.
     ``risk``: only with rolling deployments: what the file or the percentages risk, or empty.
     ``unlock``: only with rolling deployments: the nodes that the operator has released.
     ``paused``: only with rolling deployments: who has paused the deployment and why, or empty.

@@ -23,6 +23,7 @@ from quorumshift.domain.request.request import CURRENT, REPLACE, Request, parse_
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 from quorumshift.usecases.revisions import Choice, Revisions
+from quorumshift.usecases.stack_settings import StackSettings
 
 _LOOKS_BACK = 5
 """How many executions are searched for a rollback of the same image. Each costs two calls, and a
@@ -118,11 +119,12 @@ def _of_request(service: Service, request: Request) -> tuple[Choice, tuple[Chang
     revisions = Revisions(definitions, service.images)
     if request.source is not None:
         live = definitions.live()
-        refusals = tuple(filter(None, [definitions.why_self_promoting(live)]))
-        warnings = tuple(revisions.passed_over(live))
-        return Choice(live, live, "", copy=True, refusals=refusals, warnings=warnings), None
+        base, _ = revisions.choose_base(request, StackSettings(definitions, live), has_image=True)
+        refusals = tuple(filter(None, [definitions.why_self_promoting(base)]))
+        warnings = () if request.apply_settings else tuple(revisions.passed_over(live))
+        return Choice(live, base, "", copy=True, refusals=refusals, warnings=warnings), None
     choice = revisions.choose(request)
-    if request.task_definition in (None, CURRENT):
+    if request.task_definition in (None, CURRENT) and not request.apply_settings:
         choice = replace(choice, warnings=(*choice.warnings, *revisions.passed_over(choice.live)))
     before = with_digest(definitions.image(choice.live), choice.serves) if choice.moved else ""
     image = service.images.resolve(with_tag(choice.image)) if choice.moved else choice.image
@@ -165,8 +167,10 @@ def _of_file(
     image, contents = pin_file(service, file, request.image)
     differ = changes(definitions.contents(live), contents)
     refusals = tuple(filter(None, [definitions.why_file_self_promoting(contents, file.path)]))
-    warnings = tuple(Revisions(definitions, images).movable(contents))
-    return Choice(live, live, image, bool(differ), refusals=refusals, warnings=warnings), differ
+    revisions, serves = Revisions(definitions, images), definitions.serving_digest(live)
+    warnings = tuple(revisions.movable(contents))
+    choice = Choice(live, live, image, bool(differ), serves, refusals=refusals, warnings=warnings)
+    return revisions.check_replaced_image(choice), differ
 
 
 def _running(service: Service, active: str | None) -> tuple[list[str], list[str]]:

@@ -278,6 +278,21 @@ class Service(Wiring):
             "users": users,
         }
 
+    def describe_pending_settings(self) -> str:
+        """Describe the task settings that a stack update left pending. A failure only prints a
+        warning, so that it can't hide the rest of ``status``."""
+        from quorumshift.adapters.aws.account import readable_errors
+        from quorumshift.usecases.stack_settings import StackSettings
+
+        if self.configuration.adopt.service:
+            return ""
+        try:
+            with readable_errors(self.names):
+                return StackSettings(self.definitions, self.definitions.live()).describe_pending()
+        except QuorumshiftError as error:
+            tell(f"Could not check for pending settings: {error}")
+            return ""
+
     def stopping(
         self, tell: Callable[[str], None], who: str = "", why: str = ""
     ) -> DeploymentStopper:

@@ -134,7 +134,8 @@ class Service:
     command: tuple[str, ...] = keyword((), **_COMMAND)
     """Overrides the image's ``CMD``, but not its ``ENTRYPOINT``."""
     image_tag: str = key("v1", pattern=r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", allowed="an image tag")
-    """The image tag for the first task definition revision."""
+    """The image tag that the service starts with. If you change it and update the stacks, the next
+    ``quorumshift deploy --apply-settings`` deploys that image."""
     stop_timeout_seconds: int = key(DEPARTURE_SECONDS, least=DEPARTURE_SECONDS, most=120)
     """How long ECS waits between SIGTERM and SIGKILL. This is how long quorumshift has to remove a
     stopping task from the cluster's voters. Set it to 120 on Fargate Spot."""

@@ -10,8 +10,10 @@ from quorumshift.domain.cluster.observation import Replacement, Task
 
 if TYPE_CHECKING:
     from quorumshift.domain.deployment.progress import TaskFailure
+    from quorumshift.domain.deployment.serving import Deployed
     from quorumshift.domain.maintenance.plan import Placement
     from quorumshift.domain.request.builds import BuildStatus
+    from quorumshift.domain.request.provenance import TaggedRevision
     from quorumshift.domain.request.request import Source
 
 
@@ -158,6 +160,18 @@ class TaskDefinitions(Protocol):
 
     def newer_than(self, task_definition: str) -> list[str]:
         """ARNs of the active revisions that were registered later, newest first."""
+
+    def history(self) -> list[Deployed]:
+        """The successful deployments, newest first."""
+
+    def latest_number(self) -> int:
+        """The number of the latest active revision, or 0 if there is none."""
+
+    def find(self, number: int) -> TaggedRevision | None:
+        """The revision with this number, unless it was deleted."""
+
+    def original_number(self, number: int) -> int:
+        """The number of the revision that stack updates copied to make this one, or its own."""
 
     def serving_digest(self, live: str) -> str:
         """The digest that the tasks of the live revision run, if it names a tag; else empty."""

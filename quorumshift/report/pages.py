@@ -82,6 +82,7 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
             for gap in found.get("gaps", ())
         ),
         ("due", named(due, names)),
+        ("pending", found.get("pendingSettings")),
         ("observed", found.get("observed")),
         ("snapshot", saved and status_text(from_json(SnapshotStatus, saved))),
         ("risk", found.get("risk")),

@@ -278,5 +278,7 @@ def what(request: Document) -> str:
         return f"commit {source.get('commit')} of {source.get('repository')}"
     if request.get("image"):
         return f"image {request['image']}"
+    if request.get("applySettings"):
+        return "the pending settings"
     name = str(request.get("taskDefinition") or "current")
     return f"task definition {short(name) or name}"

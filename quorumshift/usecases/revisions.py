@@ -11,15 +11,24 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.releases import UPGRADE
 from quorumshift.domain.request.images import digest_of, with_digest, with_tag
 from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.provenance import revision_number
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, SCHEDULE, Request
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
+from quorumshift.usecases.stack_settings import (
+    APPLY_COMMAND,
+    StackSettings,
+    changed_settings,
+    summarize,
+)
 
 _MOST_NEWER = 10
 """How many of the newer revisions are compared with the live one."""
-_MOST_NAMED = 4
+_MOST_REPLACED = 20
+"""How many deployments are searched for a replaced image, unless one was irreversible."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,23 +68,26 @@ class Revisions:
         """Choose what ``request`` deploys. ``built``: the image built from its commit. Raises
         ``InvalidRequest`` if the image or the revision does not exist, or if ECS could not start
         the image."""
-        definitions, named = self.definitions, request.task_definition or CURRENT
+        definitions, image = self.definitions, built or request.image
         live = definitions.live()
-        base = live if named == CURRENT else definitions.resolve(named)
+        stack = StackSettings(definitions, live)
+        base, only_settings = self.choose_base(request, stack, has_image=bool(image))
         choice = Choice(
             live, base, definitions.image(base), serves=definitions.serving_digest(live)
         )
-        if why := definitions.why_self_promoting(base) or definitions.why_not_back(base):
+        why = definitions.why_self_promoting(base)
+        # Pending settings can be older than an irreversible deployment without undoing it.
+        if not only_settings or revision_number(base) in stack.served:
+            why = why or definitions.why_not_back(base)
+        if why:
             return replace(choice, refusals=(why,))
-        if image := built or request.image:
+        if image:
             image = self.images.resolve(image)
             choice = replace(choice, image=image, copy=image != choice.image)
-        elif digest_of(choice.image):
-            self.images.check(choice.image)
-        elif request.as_served or named == PREVIOUS:
-            choice = self._as_served(choice)
+        elif only_settings:
+            choice = self._with_serving_image(choice)
         else:
-            choice = self._as_tagged(choice)
+            choice = self._with_own_image(choice, request, stack)
         if choice.moved and request.initiator == SCHEDULE:
             why = (
                 f"{choice.image} now points to a different image, so the scheduled canary would "
@@ -96,14 +108,18 @@ class Revisions:
         """Return a warning if a revision newer than ``live`` changes more than the image, as one
         that Terraform or CloudFormation has registered does."""
         for newer in self.definitions.newer_than(live)[:_MOST_NEWER]:
-            found = changes(*(self.definitions.contents(one, "-") for one in (live, newer)))
-            if places := [one.what for one in found]:
-                more = len(places) - _MOST_NAMED
-                named = comma_list(places[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
+            if places := changed_settings(self.definitions, live, newer):
+                number = revision_number(newer)
+                if self.definitions.original_number(number) != number:
+                    continue  # a stack update's copy of what served at the time
+                how = f"specify task definition {_short(newer)}, with or without an image"
+                if (found := self.definitions.find(number)) and found.is_from_stack:
+                    if not StackSettings(self.definitions, live).describe_pending():
+                        return []  # a later stack update reverted the change
+                    how = f"run `{APPLY_COMMAND}`"
                 return [
                     f"this deployment does not include the newer revision {_short(newer)}, which "
-                    f"changes {named}. To include those changes, specify task definition "
-                    f"{_short(newer)}, with or without an image"
+                    f"changes {summarize(places)}. To include those changes, {how}"
                 ]
         return []
 
@@ -116,6 +132,99 @@ class Revisions:
             "image. Use a digest, or enable tag immutability on the repository"
         )
         return [text] if loose else []
+
+    def check_replaced_image(self, choice: Choice) -> Choice:
+        """Warn if the image was replaced earlier, or refuse it if that can't be undone."""
+        history = self.definitions.history()
+        if not any(deployment.irreversible for deployment in history):
+            history = history[:_MOST_REPLACED]
+        if not history:
+            return choice
+        image = choice.image
+        if self.images.can_look_up(image):
+            image = self.images.resolve(with_tag(image))
+
+        def ran_image(number: int, digest: str) -> bool:
+            if digest and self.images.can_look_up(image):
+                return self.images.runs(image, digest)
+            revision = self.definitions.find(number)
+            named = revision.image if revision else ""
+            digest = digest or digest_of(named)
+            if digest and digest_of(image):
+                return digest == digest_of(image)
+            return named == choice.image
+
+        if ran_image(revision_number(choice.live), choice.serves):
+            return choice
+        family, irreversible = _short(choice.live).rpartition(":")[0], None
+        for deployment in history:
+            if deployment.irreversible:
+                irreversible = deployment.revision
+            if not deployment.over or not ran_image(deployment.over, deployment.was):
+                continue
+            text = (
+                f"this deployment returns to the image {choice.image}, which "
+                f"{family}:{deployment.revision} replaced"
+            )
+            if irreversible is None:
+                warning = f"{text}. If you only want to change settings, pass the serving image too"
+                return replace(choice, warnings=(*choice.warnings, warning))
+            why = (
+                f"{text}. It may not be able to read the current data, because the deployment of "
+                f"{family}:{irreversible} was marked irreversible. Use a newer image. If you have "
+                "already converted the data back, run `quorumshift deploy --image IMAGE` first"
+            )
+            return replace(choice, refusals=(*choice.refusals, why))
+        return choice
+
+    def choose_base(
+        self, request: Request, stack: StackSettings, *, has_image: bool
+    ) -> tuple[str, bool]:
+        """Return the revision to deploy, and whether to take only its settings, not its image."""
+        if request.apply_settings:
+            revision = stack.find_latest()
+            if revision is None:
+                raise InvalidRequest(
+                    "applySettings: found no task definition revision from quorumshift's stack. "
+                    "For an adopted service, deploy your own revision with --task-definition. "
+                    f"Otherwise, {UPGRADE}"
+                )
+        elif (named := request.task_definition or CURRENT) == CURRENT:
+            return stack.live, False
+        else:
+            base = self.definitions.resolve(named)
+            number = revision_number(base)
+            if (request.goes_back or request.as_served) and number < revision_number(stack.live):
+                return base, False
+            revision = self.definitions.find(number)
+            # Naming a revision that has served is a rollback, even without asServed.
+            if not revision or not revision.is_from_stack or number in stack.served:
+                return base, False
+        if not has_image and stack.has_new_image_tag(revision):
+            return revision.arn, False
+        differs = changed_settings(self.definitions, stack.live, revision.arn)
+        return revision.arn if differs else stack.live, True
+
+    def _with_serving_image(self, choice: Choice) -> Choice:
+        """Keep the image that the tasks run now, even if its tag has moved."""
+        image = self.definitions.image(choice.live)
+        if choice.serves and not self._still_names(image, choice.serves):
+            image = f"{image}@{choice.serves}"
+        self.images.check(image)
+        return replace(choice, image=image, copy=image != choice.image)
+
+    def _with_own_image(self, choice: Choice, request: Request, stack: StackSettings) -> Choice:
+        """Use the image that the revision names or, in a rollback, the one that it served."""
+        is_rollback = request.as_served or request.task_definition == PREVIOUS
+        if digest_of(choice.image):
+            self.images.check(choice.image)
+        else:
+            choice = self._as_served(choice) if is_rollback else self._as_tagged(choice)
+        if choice.base == choice.live:
+            return choice
+        if (is_rollback or request.goes_back) and revision_number(choice.base) in stack.served:
+            return choice
+        return self.check_replaced_image(choice)
 
     def _as_tagged(self, choice: Choice) -> Choice:
         """Deploy what the revision's tag names now, and warn if that is not what served."""

@@ -283,6 +283,7 @@ def what_a_dry_run_shows(stage: Stage) -> None:
     assert stage.json(0, *dry)["preview"]["changes"] == []
     _, said = stage.run(0, *dry, "--image", "v1", "--description", "Fix it\n\nWhy.")
     assert f"account    123456789012 in {REGION}\nrequest    image v1 in" in said
+    assert stage.json(0, "deploy", "--dry-run", "--apply-settings")["preview"]["changes"] == []
     slow = ("--deployment-config", "CodeDeployDefault.ECSLinear10PercentEvery1Minutes")
     _, said = stage.run(0, "rollback", "--dry-run", *slow)
     assert "shifting traffic back takes 9 min; add --now" in said
@@ -648,7 +649,7 @@ STEPS = (
     ),
     Step(
         what_a_dry_run_shows,
-        uses=("deploy --dry-run --timeout", "rollback --dry-run --now --timeout"),
+        uses=("deploy --dry-run --timeout --apply-settings", "rollback --dry-run --now --timeout"),
     ),
     Step(the_account_is_asked, uses=(f"probe --yes --cluster --subnets --instance {USUAL}",)),
     Step(a_node_is_replaced, uses=(f"replace --yes --wait --no-wait {USUAL}",)),

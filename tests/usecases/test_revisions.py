@@ -2,87 +2,17 @@
 
 from __future__ import annotations
 
-import json
-from types import SimpleNamespace
-from typing import get_type_hints
-
 import pytest
 from moto import mock_aws
 
-from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
-from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-from quorumshift.cli.documents import Revision
-from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.marks import describe, mark_for, read_mark
 from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.images import is_mutable
 from quorumshift.domain.request.request import parse_request
 from quorumshift.usecases.revisions import Revisions
 from tasks import register_task_definition
-from tests.adapters.aws.loopback import session
-
-OWN = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
-MANIFEST = "application/vnd.oci.image.manifest.v1+json"
-
-
-class Account:
-    """``app:1`` names the tag ``latest``, and serves the image ``old``."""
-
-    def __init__(self):
-        self.ecs, self.ecr = (
-            Client(lambda name=name: session().create_client(name, region_name="us-east-1"))
-            for name in ("ecs", "ecr")
-        )
-        self.ecr.create_repository(repositoryName="app")
-        self.old = self.runs = self.push("old")
-        self.live, self.deployed = self.register(f"{OWN}:latest"), []
-        self.images = EcrImages(self.ecr, OWN)
-        self.definitions = EcsTaskDefinitions(
-            self.ecs,
-            "app",
-            "app",
-            lambda: self.live,
-            lambda: self.deployed,
-            None,
-            lambda _: self.runs,
-        )
-
-    def push(self, name):
-        manifest = {"schemaVersion": 2, "mediaType": MANIFEST, "layers": [], "is": name}
-        digest = "sha256:" + name.encode().hex().ljust(64, "0")
-        image = {"repositoryName": "app", "imageManifest": json.dumps(manifest)}
-        for tag in (name, "latest"):  # moto deletes an image that has lost its last tag
-            self.ecr.put_image(**image, imageTag=tag, imageDigest=digest)
-        return digest
-
-    def register(self, image, **more):
-        container = {"name": "app", "image": image, "memory": 64, **more}
-        found = self.ecs.register_task_definition(family="app", containerDefinitions=[container])
-        return found["taskDefinition"]["taskDefinitionArn"]
-
-    def deploy(self, **request):
-        """The state's result. The deployment succeeds, and leaves its mark."""
-        state = {"request": to_json(parse_request(request, "config"))}
-        found = state["revision"] = register_task_definition.handler(state, None)
-        assert found.keys() <= get_type_hints(Revision).keys(), "the schema must name each key"
-        mark = mark_for(
-            "e",
-            found["to"],
-            found["from"],
-            irreversible=DeployState.read(state).irreversible,
-            was=found.get("serves", ""),
-        )
-        mark = read_mark(describe("x" * 200, mark))
-        assert mark.unread == ()
-        self.deployed.insert(0, Deployed(mark.revision, mark.over, mark.irreversible, mark.was))
-        self.live = found["to"]
-        self.runs = self.images.resolve(self.definitions.image(self.live)).partition("@")[2]
-        return SimpleNamespace(
-            to=self.live.rpartition("/")[2], warns=" ".join(found.get("warnings", ()))
-        )
+from tests.usecases.revision_account import OWN, Account
 
 
 @pytest.fixture

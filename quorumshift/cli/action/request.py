@@ -65,7 +65,8 @@ class Asked:
     @property
     def names_nothing(self) -> bool:
         """Whether no input says what to deploy."""
-        return json.loads(self.input).keys().isdisjoint(("image", "source", "taskDefinition"))
+        targets = ("image", "source", "taskDefinition", "applySettings")
+        return json.loads(self.input).keys().isdisjoint(targets)
 
     @property
     def execution(self) -> str:
@@ -176,6 +177,8 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
         "initiator": _initiator(environment),
     }
     request: dict[str, object] = {key: text.strip() for key, text in given.items() if text}
+    if _flag(environment, "apply-settings"):
+        request["applySettings"] = True
     if (irreversible := _flag(environment, "irreversible")) is not None:
         request["irreversible"] = irreversible
     if _flag(environment, "every-node"):  # only then: older stacks refuse the key

@@ -58,7 +58,7 @@ def add_to(command: Any) -> None:
     command.description = (
         "Deploy an image, a commit or a task definition. The command previews the changes and "
         "anything that would block them, asks for confirmation, and then starts the deployment and "
-        "follows it until it finishes. Without --image, --source or --task-definition, it "
+        "follows it until it finishes. If you don't specify what to deploy, it "
         "redeploys the current task definition revision."
     )
     command.epilog = CODES
@@ -78,6 +78,13 @@ def add_to(command: Any) -> None:
         metavar="REVISION|FILE",
         help="the task definition to deploy: current, previous, an ARN, family:revision, or a JSON "
         "file to register. The last three can be combined with --image",
+    )
+    command.add_argument(
+        "--apply-settings",
+        action="store_true",
+        help="deploy the task settings that a stack update left pending, such as environment "
+        "variables. This keeps the serving image, unless you pass --image or --source, or have "
+        "changed service.image_tag",
     )
     command.add_argument(
         "--every-node",
@@ -190,10 +197,14 @@ def run(options: argparse.Namespace) -> int:
 
     if options.source is not None and options.task_definition is not None:
         return say("deploy", "--source is not allowed with --task-definition", ExitCode.USAGE)
+    if options.apply_settings and options.task_definition is not None:
+        why = "--apply-settings is not allowed with --task-definition"
+        return say("deploy", why, ExitCode.USAGE)
     file = options.task_definition if names_a_file(options.task_definition or "") else None
     request = {
         "image": options.image,
         "taskDefinition": None if file else options.task_definition,
+        "applySettings": options.apply_settings or None,
         "everyNode": options.every_node or None,
         "ignoreFiringAlarms": options.ignore_firing_alarms or None,
         "irreversible": options.irreversible,

@@ -73,6 +73,8 @@ def _status(service: Service, options: argparse.Namespace) -> int:
         "due": to_json(_due(service, nodes)),
         **cluster,
     }
+    if not (deployment or running) and (pending := service.describe_pending_settings()):
+        found["pendingSettings"] = pending
     found, nodes = service.views.status(found, nodes, hold)
     found |= answers(found)
     put(options.output, found, lambda: status_page(_without_old_advice(found), nodes, width()))

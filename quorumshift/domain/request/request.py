@@ -20,6 +20,7 @@ _LONGEST_TEXT = 256
 
 KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
+    "applySettings",
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
     *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms"),
 )
@@ -79,6 +80,7 @@ class Request:
     ``override_freeze``: why it is deployed although nothing new should be now.
     ``skip_snapshot``: the cluster's data are not saved before it.
     ``as_served``: the revision gets the digest that it served, even if its tag has moved.
+    ``apply_settings``: deploy the task settings of the stack's latest revision.
     ``follow``: deploy nothing, and guard the rolling deployment that ECS makes.
     ``restart``: the one service to deploy again, if each node has a service.
     ``skip_bake``: a rolling deployment does not wait for the bake of its first node.
@@ -99,6 +101,7 @@ class Request:
     override_freeze: str = ""
     skip_snapshot: bool = False
     as_served: bool = False
+    apply_settings: bool | None = None
     follow: bool | None = None
     restart: str | None = None
     skip_bake: bool | None = None
@@ -144,6 +147,8 @@ class Request:
             return f"image {self.image}" + (
                 f" in {self.task_definition}" if self.task_definition else ""
             )
+        if self.apply_settings:
+            return "the pending settings"
         return f"task definition {self.task_definition or CURRENT}"
 
 
@@ -202,6 +207,7 @@ def parse_request(
         approval=_approval(value.get("approval", bool(approval)), approval),
         override_freeze=_text(value, "overrideFreeze", LONGEST_DESCRIPTION) or "",
         skip_snapshot=_flag(value, "skipSnapshot"),
+        apply_settings=_flag(value, "applySettings") or None,
         as_served=_flag(value, "asServed"),
         skip_bake=_flag(value, "skipBake") or None,
         every_node=_flag(value, "everyNode") or None,
@@ -357,6 +363,11 @@ def _refuse_unknown(value: Mapping[str, Any], allowed: tuple[str, ...], where: s
 
 
 def _refuse_several(value: Mapping[str, Any]) -> None:
+    if _flag(value, "applySettings") and "taskDefinition" in value:
+        raise InvalidRequest(
+            "applySettings and taskDefinition: cannot be used together, because each selects a "
+            "revision; remove one"
+        )
     given = [key for key in ("source", "image", "taskDefinition") if key in value]
     numbered = ":" in str(value.get("taskDefinition"))
     if len(given) > 1 and not (given == ["image", "taskDefinition"] and numbered):

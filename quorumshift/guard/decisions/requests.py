@@ -32,7 +32,7 @@ RESTART = "restart"
 
 SKIP_BAKE = "skipBake"
 
-_NAME_A_VERSION = {"image", "source", "taskDefinition", "whenBusy"}
+_NAME_A_VERSION = {"image", "source", "taskDefinition", "applySettings", "whenBusy"}
 
 
 @dataclass(frozen=True, slots=True)

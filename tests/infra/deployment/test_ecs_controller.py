@@ -72,6 +72,7 @@ def test_the_functions_exist_before_the_service_that_asks_them() -> None:
     (service,) = (one for one in resources.values() if one["Type"] == "AWS::ECS::Service")
     needed = ("AWS::Lambda::Function", "AWS::StepFunctions::StateMachine")
     there = {name for name, one in resources.items() if one["Type"] in needed}
+    there = {name for name in there if "KeepRevision" not in name}
     assert len(there) == 38
     assert there <= set(service["DependsOn"])
 
@@ -180,3 +181,17 @@ def test_the_service_scales_as_others_do(template: Template) -> None:
     assert target["ResourceId"] == "service/sample-cluster/sample"
     assert (target["MinCapacity"], target["MaxCapacity"]) == (3, 9)
     assert len(made.of("AWS::ApplicationAutoScaling::ScalingPolicy")) == 2
+
+
+def test_the_serving_revision_is_kept_before_any_update_of_the_service(by_ecs: Template) -> None:
+    ((name, service),) = by_ecs.of("AWS::ECS::Service").items()
+    (keeper,) = (one for one in by_ecs.resources[name]["DependsOn"] if "KeepRevision" in one)
+    watched = by_ecs.resources[keeper]["Properties"]["ServiceProperties"]
+    assert set(map(str.lower, watched)) == set(map(str.lower, service))
+    assert watched["desiredCount"] == service["DesiredCount"]
+    assert service["TaskDefinition"] == "sample"
+
+
+def test_the_stack_marks_its_task_definition_revision(by_ecs: Template) -> None:
+    tags = by_ecs.one("AWS::ECS::TaskDefinition")["Tags"]
+    assert {"Key": "quorumshift:image-tag", "Value": "v1"} in tags

@@ -171,7 +171,7 @@ CALLED_ELSEWHERE = {"codedeploy:GetDeploymentConfig", "ecs:UpdateService"}
 """Of those: the commands call the first, and the periodic reconciler the second."""
 
 
-NOT_THE_FUNCTIONS = {"doctor", "executions", "history", "listener_guard"}
+NOT_THE_FUNCTIONS = {"doctor", "executions", "history", "keep_revision", "listener_guard"}
 """Adapters of the commands, and of the custom resource."""
 
 

@@ -22,6 +22,12 @@ from quorumshift.domain.deployment.serving import (
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.domain.request.images import digest_of, why_self_promoting
 from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.provenance import (
+    COPY_TAG,
+    STACK_TAG,
+    TaggedRevision,
+    revision_number,
+)
 from quorumshift.domain.request.request import CURRENT, PREVIOUS
 
 _MOST_COMPARED = 5
@@ -31,7 +37,7 @@ class EcsTaskDefinitions:
     """Implements ``ports.TaskDefinitions`` for one family and its one container.
 
     ``live``: returns the ARN of the revision that serves now.
-    ``deployed``: returns the successful deployments, newest first; only called for a rollback.
+    ``deployed``: returns the successful deployments, newest first.
     ``needed``: the variables without which new nodes vote by themselves.
     ``digest``: returns the digest that the tasks of a revision (ARN) run.
     ``aliases``: the names that the container has in the revisions of other services.
@@ -95,7 +101,45 @@ class EcsTaskDefinitions:
 
     def newer_than(self, task_definition: str) -> list[str]:
         """ARNs of the active revisions that were registered later, newest first."""
-        return [arn for arn in self._arns() if _number(arn) > _number(task_definition)]
+        return [
+            arn for arn in self._arns() if revision_number(arn) > revision_number(task_definition)
+        ]
+
+    def history(self) -> list[Deployed]:
+        """The successful deployments, newest first."""
+        return list(self._deployed())
+
+    def latest_number(self) -> int:
+        """The number of the latest active revision, or 0 if there is none."""
+        latest = self._find(self._family)
+        return latest.number if latest else 0
+
+    def find(self, number: int) -> TaggedRevision | None:
+        """The revision with this number, unless it was deleted."""
+        return self._find(f"{self._family}:{number}")
+
+    def original_number(self, number: int) -> int:
+        """The number of the revision that stack updates copied to make this one, or its own."""
+        copied = self.find(number)
+        source = copied.tags.get(COPY_TAG, "") if copied else ""
+        original = self.find(int(source)) if source.isdecimal() and int(source) < number else None
+        # Other tools copy the tags when they change the image.
+        if copied and original and original.image in (copied.image, copied.image.partition("@")[0]):
+            return self.original_number(original.number)
+        return number
+
+    def _find(self, name: str) -> TaggedRevision | None:
+        try:
+            found = self._ecs.describe_task_definition(taskDefinition=name, include=["TAGS"])
+        except ClientError as error:
+            if code(error) == "ClientException":  # ECS has no specific code for a missing revision
+                return None
+            raise
+        revision = found["taskDefinition"]
+        images = {one["name"]: one.get("image", "") for one in revision["containerDefinitions"]}
+        tags = {tag["key"]: tag.get("value", "") for tag in found.get("tags") or ()}
+        image = images.get(self.container_name(revision), "")
+        return TaggedRevision(revision["taskDefinitionArn"], image, tags)
 
     def serving_digest(self, live: str) -> str:
         """The digest that the tasks of the live revision (ARN) run, if it names a tag."""
@@ -104,7 +148,7 @@ class EcsTaskDefinitions:
     def served_digest(self, task_definition: str) -> str:
         """The digest to roll back to with this revision (ARN); empty: it is not known. For the live
         one it is the digest from before its tag moved, or else the one that serves."""
-        number = _number(task_definition)
+        number = revision_number(task_definition)
         if task_definition != self.live():
             return served(number, self._deployed())
         now = self.serving_digest(task_definition)
@@ -114,7 +158,7 @@ class EcsTaskDefinitions:
     def why_not_back(self, task_definition: str, digest: str = "") -> str:
         """Why this revision (ARN), with a ``digest`` that it served, must not serve again, as a
         sentence; empty: it may."""
-        number, since = _number(task_definition), None
+        number, since = revision_number(task_definition), None
         if task_definition != self.live():
             since = overstepped(number, self._deployed())
         elif digest:
@@ -248,6 +292,7 @@ class EcsTaskDefinitions:
         """Register a revision and return its ARN. Fields that the SDK does not know are sent as AWS
         returned them. Raises ``InvalidRequest`` with their names if AWS does not keep them: perhaps
         nobody may set them, or they must be set in another way."""
+        tags = [tag for tag in tags if tag["key"] not in (STACK_TAG, COPY_TAG)]
         request = {**wanted, **({"tags": tags} if tags else {})}
         shape = self._operation("RegisterTaskDefinition").input_shape
         sent = newer(wanted, shape)
@@ -293,11 +338,18 @@ class EcsTaskDefinitions:
         )
 
     def _previous(self) -> str:
-        live = _number(arn := self.live())
+        live = revision_number(arn := self.live())
         found = previous(live, self._deployed(), self.serving_digest(arn))
+        # Rolling back from a stack update's copy to its original would change nothing.
+        if found and (original := self.original_number(live)) != live:
+            served_before = (one for past in self._deployed() for one in (past.revision, past.over))
+            found = next(
+                (one for one in served_before if one and self.original_number(one) != original),
+                None,
+            )
         if found is None:
             # A newer one than what serves was never deployed, or was rolled back.
-            older = [name for name in self._newest(live) if _number(name) < live]
+            older = [name for name in self._newest(live) if revision_number(name) < live]
             raise InvalidRequest(
                 f"taskDefinition: the service runs {self._family}:{live}, and the deployment "
                 "history shows no other revision that quorumshift deployed successfully. "
@@ -320,11 +372,7 @@ class EcsTaskDefinitions:
             familyPrefix=self._family,
             status="ACTIVE",
         )
-        return sorted(arns, key=_number, reverse=True)
-
-
-def _number(revision: str) -> int:
-    return int(revision.rpartition(":")[2])
+        return sorted(arns, key=revision_number, reverse=True)
 
 
 def _unnumbered(path: str) -> str:

@@ -1,0 +1,64 @@
+"""Keeps a stack update from changing the image of a service that ECS itself deploys."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterable
+
+from aws_cdk import CfnResource, Stack
+from aws_cdk import aws_ecs as ecs
+from constructs import Construct
+
+from infra.permissions.grants import Arns, Grants
+from infra.service.inline_function import RESPONSE_SECONDS, create_inline_function
+from quorumshift.names import Names
+
+_ACTIONS = (
+    "ecs:DescribeServices",
+    "ecs:DescribeTaskDefinition",
+    "ecs:DescribeTasks",
+    "ecs:ListTasks",
+    "ecs:RegisterTaskDefinition",
+    "ecs:TagResource",
+    "iam:PassRole",
+)
+
+
+class KeepRevision(Construct):
+    """A custom resource that CloudFormation updates before every update of ``service``. See
+    ``quorumshift/adapters/aws/keep_revision.py``."""
+
+    def __init__(
+        self, scope: Construct, names: Names, service: ecs.CfnService, task_roles: Iterable[str]
+    ) -> None:
+        super().__init__(scope, "KeepRevision")
+        stack = Stack.of(self)
+        properties = service._cfn_properties
+        described = json.dumps(stack.resolve(properties), sort_keys=True)
+        digest = hashlib.sha256(described.encode()).hexdigest()[:16]
+        function = create_inline_function(
+            self,
+            names,
+            "keep_revision",
+            # The function is idle for months. The digest forces an update, which reactivates it.
+            description=f"Keeps stack updates from changing the service's image ({digest})",
+            role_description="copies the serving task definition revision",
+            statements=Grants(Arns(stack, names), task_roles).statements(_ACTIONS),
+        )
+        resource = CfnResource(
+            self,
+            "Latest",
+            type="AWS::CloudFormation::CustomResource",
+            properties={
+                "ServiceToken": function.function_arn,
+                "ServiceTimeout": RESPONSE_SECONDS,
+                "Cluster": names.cluster,
+                "Service": names.service,
+                "Family": names.family,
+                # The digest wouldn't change with the value of a reference, or with an app's tags.
+                "ServiceProperties": properties,
+                "StackTags": stack.tags.rendered_tags,
+            },
+        )
+        service.add_resource_dependency(resource)

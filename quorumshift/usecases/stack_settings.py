@@ -1,0 +1,99 @@
+"""Finds the task settings that a stack update has left pending.
+
+The stack registers a revision whenever the task settings change. That revision always names
+``service.image_tag``, which is usually much older than the serving image.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+
+from quorumshift.domain.request.images import digest_of
+from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.provenance import TaggedRevision, revision_number
+from quorumshift.domain.text import comma_list
+from quorumshift.ports.tasks import TaskDefinitions
+
+APPLY_COMMAND = "quorumshift deploy --apply-settings"
+_MOST_SEARCHED = 20
+"""How many revisions are searched for pending settings. Each one costs an API call."""
+_MOST_NAMED = 4
+
+
+@dataclass(frozen=True)
+class StackSettings:
+    """Compares the stack's revisions with ``live``, the ARN of the serving revision."""
+
+    definitions: TaskDefinitions
+    live: str
+
+    @cached_property
+    def served(self) -> set[int]:
+        """The numbers of the revisions that are known to have served."""
+        pairs = ((one.revision, one.over) for one in self.definitions.history())
+        return {revision_number(self.live), *(one for pair in pairs for one in pair if one)}
+
+    def find_latest(self, limit: int | None = None) -> TaggedRevision | None:
+        """Return the stack's latest revision, searching at most ``limit`` revisions."""
+        revisions = self._walk_back(self.definitions.latest_number(), limit)
+        return next((revision for revision in revisions if revision.is_from_stack), None)
+
+    def has_new_image_tag(self, revision: TaggedRevision) -> bool:
+        """Whether ``image_tag`` was changed after the newest deployed revision was registered.
+
+        A change therefore counts once, and never overrides an image that was deployed later.
+        """
+        deployed = 0
+        for number in sorted(self.served, reverse=True):
+            if number > deployed:
+                deployed = max(deployed, self.definitions.original_number(number))
+        if revision.number <= deployed:
+            return False
+        found_other_tag = False
+        for earlier in self._walk_back(deployed):
+            if earlier.image == revision.image:
+                return False
+            if earlier.is_from_stack:
+                return True
+            # Up to 0.6.0 the stack's revisions weren't marked, but only they named an image tag.
+            found_other_tag |= not digest_of(earlier.image)
+        return found_other_tag
+
+    def describe_pending(self) -> str:
+        """Describe the pending settings and how to apply them, or return an empty string."""
+        latest = self.find_latest(_MOST_SEARCHED)
+        if latest is None or latest.arn == self.live:
+            return ""
+        places = changed_settings(self.definitions, self.live, latest.arn)
+        if places and self._was_superseded(latest):
+            return ""
+        if latest.image != self.definitions.image(self.live) and self.has_new_image_tag(latest):
+            places.insert(0, "image_tag")
+        if not places:
+            return ""
+        return f"a stack update changed {summarize(places)}. To apply it, run `{APPLY_COMMAND}`"
+
+    def _was_superseded(self, revision: TaggedRevision) -> bool:
+        """Whether these settings were applied, and a later revision has replaced them."""
+        between = range(revision.number, revision_number(self.live))
+        served = (self.definitions.find(number) for number in between if number in self.served)
+        return any(
+            not changed_settings(self.definitions, one.arn, revision.arn) for one in served if one
+        )
+
+    def _walk_back(self, start: int, limit: int | None = None) -> Iterator[TaggedRevision]:
+        return filter(None, map(self.definitions.find, range(start, 0, -1)[:limit]))
+
+
+def changed_settings(definitions: TaskDefinitions, before: str, after: str) -> list[str]:
+    """List where two revisions differ, apart from the service's image."""
+    contents = (definitions.contents(revision, "-") for revision in (before, after))
+    return [change.what for change in changes(*contents)]
+
+
+def summarize(places: list[str]) -> str:
+    """List the first few changed settings, and count the rest."""
+    more = len(places) - _MOST_NAMED
+    return comma_list(places[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
