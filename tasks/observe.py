@@ -10,6 +10,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import needs_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
+from quorumshift.names import VARIABLES
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -18,6 +19,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.observation``: ``{"cluster", "stopped", "busy"}``. ``quorumshift plan`` calls it
     without ``deploymentId``, and so does a handover between deployments. Then blue is what
     serves."""
+    if event.get(VARIABLES):  # none of them is a secret
+        return {VARIABLES: wiring().settings.environment()}
     w, asked = wiring(), HandoverInput.read(event)
     look = w.handover.observe(asked.deployment or None)
     if asked.goal is None:  # a command calls, perhaps of another release

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 from types import MappingProxyType
+from typing import cast
 
-from aws_cdk import CfnOutput, Stack
+from aws_cdk import CfnOutput, CfnResource, Stack
 from aws_cdk import aws_ecs as ecs
 from constructs import Construct, IDependable
 
@@ -34,8 +35,9 @@ from infra.packaging.packages import Artifacts
 from infra.permissions.grants import Arns
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration
+from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
-from quorumshift.names import KEEP, RECONCILE, SLACK, WAKE, WATCHDOG, Names
+from quorumshift.names import KEEP, RECONCILE, SLACK, STORED_BLUE_GREEN, WAKE, WATCHDOG, Names
 from quorumshift.states import CREATE_DEPLOYMENT
 
 
@@ -72,6 +74,9 @@ class DeploymentStack(Stack):
             GitHubRole(self, configuration, names, arns, service.task_roles)
         adopted = configuration.adopted_from_ecs or configuration.adopt.deployment_group
         evidence = evidence_log(self, configuration, adopted=adopted)
+        # CloudFormation updates a stack for a resource's metadata, but not for the template's.
+        log_group = cast(CfnResource, evidence.node.default_child)
+        log_group.add_metadata(STORED_BLUE_GREEN, as_stored(configuration))
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""
         settings = settings_of(configuration, arns, traffic, snapshots)

@@ -58,8 +58,11 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ("wait",): Needs("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
     ("deploy", "rollback", "resume"): Needs(
         "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
-        "ecs:ListTaskDefinitions ecr:DescribeRepositories BatchGetImage",
+        "ecs:ListTaskDefinitions ecr:DescribeRepositories BatchGetImage "
+        "cloudformation:GetTemplate",
         ("status",),
+        "`GetTemplate`, on the `<name>-deployment` stack, is optional: it lets these commands and "
+        "`doctor` compare your whole configuration file with the stacks. "
         "To deploy a task definition from a file, add `ecs:RegisterTaskDefinition`, "
         "`ecs:TagResource`, and `iam:PassRole` on the task's roles. `resume --accept-cluster` "
         "also needs the same log permissions as `stop`.",

@@ -15,7 +15,7 @@ from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.releases import UPGRADE
 from quorumshift.names import Names
 
-_READ_SECONDS = 5
+READ_SECONDS = 5
 
 
 def named(account: Account, name: str) -> Configuration:
@@ -45,7 +45,7 @@ def guard_of(account: Callable[[], Account], written: Configuration) -> Installe
     ``ObservationFailed``, and ``InvalidRequest`` if that guard is another cluster's."""
     names = written.names
     with readable_errors(names):
-        guard = read_guard(account().client("cloudformation", _READ_SECONDS), names.root)
+        guard = read_guard(account().client("cloudformation", READ_SECONDS), names.root)
     if guard is None or guard.covers(names.cluster, written.ecs_services):
         return guard
     if has_services(account().client("ecs"), guard):

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -13,13 +13,15 @@ from quorumshift import registry
 from quorumshift.cli.definition_file import placeholder_containers
 from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
+from quorumshift.config.drift import UPDATE_STACKS, Drift
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import ALWAYS_KNOWN
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.images import with_digest, with_tag
 from quorumshift.domain.request.preview import Change, Preview, changes
-from quorumshift.domain.request.request import CURRENT, REPLACE, Request, parse_request
+from quorumshift.domain.request.provenance import revision_number
+from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request, parse_request
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 from quorumshift.usecases.revisions import Choice, Revisions
@@ -93,13 +95,48 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         replaces=f"deployment {active}{_whose(service)}" if replaces else "",
         refusals=tuple(refusals),
         notes=tuple(notes),
-        warnings=choice.warnings,
+        warnings=(*_warn_of_second_rollback(service, request, choice), *choice.warnings),
         account=service.account.id,
         region=service.account.region,
         asked=_asked(request, file),
         as_served=choice.as_served,
     )
     return views.preview(found, request, choice, file=file.contents if file else None)
+
+
+def report_drift(
+    preview: Preview, drift: Drift, request: dict[str, Any], *, is_rollback: bool
+) -> Preview:
+    """Warn if the file differs from the stacks, and refuse a new version that would skip one of
+    the file's safeguards. Redeploying stays possible, because a stack update may require it."""
+    if difference := drift.describe_differences():
+        warning = f"{difference}. This deployment uses the stacks' settings"
+        preview = replace(preview, warnings=(*preview.warnings, warning))
+    is_new_version = not is_rollback and preview.changes != ()
+    # A bare --approval selects the stacks' approval points, which may not be the file's.
+    explicit = [key for key, value in request.items() if (key, value) != ("approval", True)]
+    if is_new_version and (missing := drift.describe_missing_safeguards(explicit)):
+        why = f"{missing}. Either {UPDATE_STACKS}, or undo that edit to deploy without them"
+        preview = replace(preview, refusals=(*preview.refusals, why))
+    return preview
+
+
+def _warn_of_second_rollback(service: Service, request: Request, choice: Choice) -> list[str]:
+    """Return a warning if this rollback would undo a recent rollback."""
+    if not (request.as_served or request.goes_back):
+        return []
+    for past in _read_recent_executions(service):
+        revision, asked = past["revision"] or {}, past["request"]
+        if (revision.get("from"), revision.get("to")) != (choice.base, choice.live):
+            continue
+        went_down = revision_number(choice.live) < revision_number(choice.base)
+        if went_down or asked.get("asServed") or asked.get("taskDefinition") == PREVIOUS:
+            return [
+                f"this would restore {choice.base.rpartition('/')[2]}, the version that was just "
+                "rolled back. To go further back, find a revision with `quorumshift history`, and "
+                "run `quorumshift rollback --to REVISION`"
+            ]
+    return []
 
 
 def _pre_deploy_notes(service: Service, request: Request) -> list[str]:
@@ -189,11 +226,15 @@ def _running(service: Service, active: str | None) -> tuple[list[str], list[str]
 def _rolled_back(service: Service, image: str) -> list[str]:
     """A note if this image was rolled back when it was deployed last."""
     from quorumshift.report.pages import last_rollback
+
+    return list(filter(None, [last_rollback(_read_recent_executions(service), image)]))
+
+
+def _read_recent_executions(service: Service) -> Iterator[dict[str, Any]]:
     from quorumshift.report.record import record
 
     ended = (one for one in service.executions.newest(_LOOKS_BACK) if not one.running)
-    records = (record(one, service.executions.place(one.id), time.time()) for one in ended)
-    return list(filter(None, [last_rollback(records, image)]))
+    return (record(one, service.executions.place(one.id), time.time()) for one in ended)
 
 
 def _whose(service: Service) -> str:

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.guards import InstalledGuard
     from quorumshift.cli.views import Views
     from quorumshift.config import Configuration
+    from quorumshift.config.drift import Drift
     from quorumshift.domain.cluster.health import Verdict
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.state import ClusterState
@@ -161,6 +162,8 @@ class Service(Wiring):
         self.options = options
         self.installed: InstalledGuard | None = None
         """The guard with the name in the file, if AWS has told."""
+        self.drift: Drift | None = None
+        """How the file differs from blue/green stacks, after ``use_deployed_configuration``."""
         self._lacks_stack = False
         self.configuration: Configuration = self._configuration()
         self.names = self.configuration.names
@@ -200,6 +203,18 @@ class Service(Wiring):
                 "`quorumshift install` to apply the changes."
             )
         return written if verb in _OF_THE_FILE else installed or written
+
+    def use_deployed_configuration(self) -> None:
+        """Switch to the blue/green stacks' configuration, which is what the pipeline follows. Call
+        this before using any adapter, because adapters keep the settings they were built with."""
+        from quorumshift.cli.deployed import read_drift
+        from quorumshift.config.settings import RESOURCES, Settings
+
+        self.drift = read_drift(self)
+        if self.drift and self.drift.deployed:
+            self.configuration = self.drift.deployed
+            settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCES, ""))
+            super().__init__(settings, self.client)
 
     def why_no_guard(self) -> str:
         """Say that the file's guard is not installed; empty: it is, or AWS does not tell. A team's

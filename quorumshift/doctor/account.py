@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from quorumshift.config.drift import UPDATE_STACKS
 from quorumshift.doctor.checks import NOT_CREATED, Checklist, Fact, PendingStacks, check, listed
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
@@ -87,6 +88,12 @@ def check_configuration(
     checks.ok("file", expected.file)
     if adopted := expected.adopt.looked_for:
         checks.ok("[adopt]", f"{listed(adopted)}: checked below")
+    if expected.drift is None:
+        return
+    if missing := expected.drift.describe_missing_safeguards():
+        checks.fail("deployed stacks", missing, UPDATE_STACKS)
+    elif difference := expected.drift.describe_differences():
+        checks.warn("deployed stacks", difference, UPDATE_STACKS)
 
 
 @check("account")

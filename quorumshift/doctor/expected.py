@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from quorumshift import registry
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.configuration import Configuration
+from quorumshift.config.drift import Drift
 from quorumshift.config.keys import STATIC
 from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Raft
@@ -104,6 +105,7 @@ class Expected:
     ``installed``: the installed guard's configuration, if it is known.
     ``in_own_app``: that guard belongs to the team's own CDK app.
     ``installing``: the checks run as part of ``install``.
+    ``drift``: how the file differs from the blue/green stacks, if they exist.
     """
 
     configuration: Configuration
@@ -114,6 +116,7 @@ class Expected:
     installed: Configuration | None = None
     in_own_app: bool = False
     installing: bool = False
+    drift: Drift | None = None
 
     @property
     def redeploy(self) -> str:

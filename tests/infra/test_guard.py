@@ -280,7 +280,12 @@ def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_ba
         200,
     )
     assert service.get("DeploymentController", {"Type": "ECS"}) == {"Type": "ECS"}
-    assert service["TaskDefinition"] == definition["Family"]  # an update keeps the newest revision
+    assert service["TaskDefinition"] == definition["Family"]
+    (keeper,) = (name for name in template.of(CUSTOM) if "KeepRevision" in name)
+    assert keeper in needed_by(template, *template.of("AWS::ECS::Service"))
+    assert template.of("AWS::ECS::TaskDefinition").keys() <= needed_by(template, keeper)
+    watched = template.of(CUSTOM)[keeper]["ServiceProperties"]
+    assert set(map(str.lower, watched)) == set(map(str.lower, service))
     assert service["ServiceRegistries"]
     assert definition["ContainerDefinitions"][0]["HealthCheck"]
     groups = template.of("AWS::EC2::SecurityGroup").values()

@@ -15,12 +15,12 @@ from quorumshift.adapters import clock
 from quorumshift.adapters.aws.account import one_line, readable_errors
 from quorumshift.adapters.aws.client import code
 from quorumshift.domain.cluster.state import COMPARE, ClusterState, parse_cluster_state
-from quorumshift.domain.data import from_json
+from quorumshift.domain.data import from_json, table
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.lone_restart import Recovered, snapshot_name
 from quorumshift.domain.releases import StackRelease, unnumbered
-from quorumshift.names import RECOVER, Names
+from quorumshift.names import RECOVER, VARIABLES, Names
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
 
@@ -135,16 +135,23 @@ class ObserveFunction:
         request = HandoverInput(deployment or "").text()
         if compare:
             request = json.dumps({**json.loads(request), COMPARE: True})
-        if self._tell is None:
-            answer = call(self._lambdas, self._names, OBSERVE, request)
-        else:
-            answer = call_and_wait(self._lambdas, self._names, OBSERVE, request, self._tell)
+        answer = self._call(request)
         try:
             look = parse_cluster_state(answer)
         except ValueError as error:
             raise other_version(OBSERVE, error) from None
         self.release = look.release or unnumbered(answer)
         return replace(look, release=self.release)
+
+    def read_variables(self) -> dict[str, Any]:
+        """Return the function's settings, or nothing up to 0.6.0. Raises ``ObservationFailed``."""
+        request = {**json.loads(HandoverInput("").text()), VARIABLES: True}
+        return dict(table(self._call(json.dumps(request)), VARIABLES))
+
+    def _call(self, request: str) -> Any:
+        if self._tell is None:
+            return call(self._lambdas, self._names, OBSERVE, request)
+        return call_and_wait(self._lambdas, self._names, OBSERVE, request, self._tell)
 
 
 class RecoverFunction:

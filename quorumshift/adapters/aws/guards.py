@@ -17,7 +17,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import chunks, code, every
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.data import table
-from quorumshift.names import GUARDS, PLACE, STORED, Names
+from quorumshift.names import GUARDS, PLACE, STORED, STORED_BLUE_GREEN, Names
 from quorumshift.states import OBSERVE
 
 Json = Mapping[str, Any]
@@ -35,6 +35,7 @@ class InstalledGuard:
     ``release``: its version.
     ``stored``: its configuration, as ``as_stored`` wrote it.
     ``in_own_app``: it is a construct in the team's own CDK app.
+    ``stored_blue_green``: the configuration, if this is a blue/green stack instead.
     """
 
     name: str
@@ -42,6 +43,7 @@ class InstalledGuard:
     release: str = ""
     stored: str = ""
     in_own_app: bool = False
+    stored_blue_green: str = ""
 
     @property
     def cluster(self) -> str:
@@ -100,13 +102,15 @@ def guard_in(template: Json, name: str) -> InstalledGuard | None:
     function = next((one for one in properties if one.get("FunctionName") == observe), None)
     if function is None:
         return None
-    notes = (table(one, "Metadata") for one in resources.values())
+    notes = [table(one, "Metadata") for one in resources.values()]
+    blue_green = (one.get(STORED_BLUE_GREEN) for one in notes)
     kept = next((one for one in notes if STORED in one), None)
     return InstalledGuard(
         name,
         table(table(function, "Environment"), "Variables"),
         stored=kept[STORED] if kept else "",
         in_own_app="/" in kept[PLACE] if kept else _looks_nested(resources, name),
+        stored_blue_green=next((one for one in blue_green if isinstance(one, str)), ""),
     )
 
 

@@ -262,8 +262,9 @@ def _start(
     from quorumshift.cli.definition_file import read_definition
     from quorumshift.cli.preview import DefinitionFile, fitted, without_defaults
 
-    check_wait_until(service, options.wait_until)
     file = DefinitionFile(path, read_definition(path, os.environ)) if path else None
+    service.use_deployed_configuration()
+    check_wait_until(service, options.wait_until)
     looks = options.execution_name and not options.dry_run
     known = service.executions.find(name) if looks else None
     asked = {**words, **target(service, known)}
@@ -273,7 +274,9 @@ def _start(
         ended = _ended(command, preview, options, unwatched="ignoreAlarms" in request)
         if ended is not None:
             return ended
-        if preview.as_served:  # only then: older stacks refuse the key
+        # asServed identifies a rollback, which skips pre-deploy steps. Older stacks refuse the key.
+        stack = service.release if command == "rollback" and "asServed" not in request else None
+        if preview.as_served or (stack and "asServed" in stack.request_keys):
             request["asServed"] = True
     if file:
         request["taskDefinition"] = _registered(service, file, request.pop("image", None), known)
@@ -336,6 +339,9 @@ def _previewed(
         )
     goes_back = command == "rollback"
     preview = gather(service, replace(checked, as_served=goes_back), file)
+    if service.drift:
+        is_rollback = goes_back or checked.goes_back
+        preview = requests.report_drift(preview, service.drift, request, is_rollback=is_rollback)
     if not preview.refusals:
         too_old = requests.fitted(service, request)[1]
         if not file and not (checked.source or (checked.image and not checked.task_definition)):

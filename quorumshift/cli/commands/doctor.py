@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
@@ -67,9 +68,11 @@ def put_checks(form: str, groups: Sequence[Group], *, brief: bool = False) -> No
 
 def diagnosis(service: Service) -> tuple[Group, ...]:
     """Run all checks."""
+    from quorumshift.cli.deployed import read_drift
     from quorumshift.cli.installed import configuration_of
     from quorumshift.doctor.diagnose import diagnose
     from quorumshift.doctor.expected import Expected
+    from quorumshift.doctor.raft import read_observation
     from quorumshift.registry import server_kind
 
     kind = server_kind(service.configuration.raft.dialect)
@@ -87,7 +90,10 @@ def diagnosis(service: Service) -> tuple[Group, ...]:
         in_own_app=bool(guard and guard.stored and guard.in_own_app),
         installing=getattr(service.options, "verb", "") == "install",
     )
-    return diagnose(expected, _facts(service, expected))
+    facts = _facts(service, expected)
+    if facts[read_observation].value:  # the stacks exist, and their function is active
+        expected = replace(expected, drift=read_drift(service))
+    return diagnose(expected, facts)
 
 
 def _facts(service: Service, expected: Expected) -> Facts:

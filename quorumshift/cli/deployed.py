@@ -1,0 +1,57 @@
+"""Reads the configuration that a service's blue/green stacks were deployed with.
+
+The template has all of it, but older IAM policies don't allow reading the template, and older
+templates have only the Lambda functions' variables. Those cover what controls a deployment.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.adapters.aws.account import readable_errors
+from quorumshift.adapters.aws.guards import read_guard
+from quorumshift.cli.installed import READ_SECONDS, configuration_of
+from quorumshift.config import Configuration
+from quorumshift.config.drift import Drift, apply_function_settings
+from quorumshift.config.settings import Settings
+from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
+
+if TYPE_CHECKING:
+    from quorumshift.cli.service import Service
+
+
+def read_drift(service: Service) -> Drift | None:
+    """Compare the file with the stacks. A guard's commands have done that already. AWS errors only
+    make the result unknown, so that they can't block a rollback."""
+    if not service.configuration.layout.has_load_balancer:
+        return None
+    deployed = None
+    with contextlib.suppress(ObservationFailed, InvalidConfiguration):
+        deployed = _read_deployed(service)
+    return Drift(str(service.options.config), service.configuration, deployed)
+
+
+def _read_deployed(service: Service) -> Configuration | None:
+    stack = None
+    with contextlib.suppress(ObservationFailed), readable_errors(service.names):
+        stack = read_guard(service.client("cloudformation", READ_SECONDS), service.names.root)
+    if stack and (stored := configuration_of(replace(stack, stored=stack.stored_blue_green))):
+        return stored
+    variables = stack.variables if stack else service.observe.read_variables()
+    return _from_variables(service, variables) if variables else None
+
+
+def _from_variables(service: Service, variables: Mapping[str, Any]) -> Configuration:
+    # In a template, an ARN is an intrinsic function instead of a string.
+    settings = Settings.read({name: str(value) for name, value in variables.items()})
+    deployed = apply_function_settings(service.configuration, settings)
+    # A service that gets its hooks from each deployment gets its alarms only then, too.
+    if not deployed.alarms.own or deployed.layout.brings_hooks:
+        return deployed
+    with readable_errors(service.names):
+        watched = settings.brought_alarms or [alarm.name for alarm in service.alarms.describe()]
+    own = tuple(name for name in deployed.alarms.own if name in watched)
+    return replace(deployed, alarms=replace(deployed.alarms, own=own))

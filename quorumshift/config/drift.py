@@ -1,0 +1,99 @@
+"""Compares a configuration file with the configuration of the deployed blue/green stacks."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import asdict, dataclass, replace
+
+from quorumshift.config.configuration import Configuration
+from quorumshift.config.reading import differences
+from quorumshift.config.settings import Settings
+from quorumshift.domain.text import and_list
+
+UPDATE_STACKS = (
+    "update the stacks with `quorumshift synth` and `npx aws-cdk deploy --app cdk.out --all`"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Drift:
+    """The configuration that is ``written`` in ``file``, and the ``deployed`` one, if known."""
+
+    file: str
+    written: Configuration
+    deployed: Configuration | None
+
+    def describe_differences(self) -> str:
+        """Name the keys that differ, without their values. Empty if the file matches."""
+        if self.deployed is None:
+            return (
+                f"cannot confirm that the stacks have the settings in {self.file}, such as checks "
+                "and approvals (older stacks require cloudformation:GetTemplate for this)"
+            )
+        keys = list(differences(self.deployed, self.written))
+        return f"{self.file} differs from the deployed stacks in {and_list(keys)}" if keys else ""
+
+    def describe_missing_safeguards(self, request_keys: Collection[str] = ()) -> str:
+        """Name the file's safeguards that wouldn't run, apart from those a request sets itself."""
+        if self.deployed is None:
+            return ""
+        missing = list(_find_missing(self.written, self.deployed, request_keys))
+        if not missing:
+            return ""
+        return f"{self.file} has safeguards that the deployed stacks lack: {and_list(missing)}"
+
+
+def _find_missing(
+    written: Configuration, deployed: Configuration, request_keys: Collection[str]
+) -> Iterator[str]:
+    for check in written.checks:
+        if all(replace(other, seconds=check.seconds) != check for other in deployed.checks):
+            yield f'{"pre-deploy step" if check.is_pre_deploy else "check"} "{check.name}"'
+    wanted, actual = written.deployment, deployed.deployment
+    lacks = {
+        "deployment.approve": "approval" not in request_keys
+        and set(wanted.approve) - set(actual.approve),
+        "deployment.irreversible": "irreversible" not in request_keys
+        and wanted.irreversible
+        and not actual.irreversible,
+        "deployment.freeze": "overrideFreeze" not in request_keys
+        and set(wanted.freeze) - set(actual.freeze),
+        "deployment.bake_minutes": wanted.bake_minutes and not actual.bake_minutes,
+        "alarms.own": set(written.alarms.own) - set(deployed.alarms.own),
+        "trial.requests": written.trial.requests and not deployed.trial.requests,
+        "raft.snapshot_days": written.raft.snapshot_days and not deployed.raft.snapshot_days,
+        "raft.tolerance": written.raft.tolerance > deployed.raft.tolerance,
+        "raft.minimum_voters": written.raft.minimum_voters > deployed.raft.minimum_voters,
+    }
+    yield from (key for key, is_missing in lacks.items() if is_missing)
+
+
+def apply_function_settings(written: Configuration, settings: Settings) -> Configuration:
+    """Replace the keys that control a deployment with the Lambda functions' values."""
+    deployment = replace(
+        written.deployment,
+        config=settings.deployment_config,
+        termination_wait_minutes=settings.termination_wait_minutes,
+        bake_minutes=settings.bake_minutes,
+        deadline_minutes=settings.deadline_minutes,
+        irreversible=settings.irreversible,
+        approve=settings.approve,
+        freeze=tuple(filter(None, settings.freezes.split("; "))),
+        freeze_time_zone=settings.freeze_time_zone,
+    )
+    trial = replace(
+        written.trial,
+        requests=settings.trial_requests,
+        seconds=settings.trial_seconds,
+        p99_ms=settings.trial_p99_ms,
+    )
+    # The functions know whether to save snapshots, but not how long they are kept.
+    snapshot_days = max(written.raft.snapshot_days, 1) if settings.snapshots else 0
+    return replace(
+        written,
+        checks=settings.checks,
+        deployment=deployment,
+        trial=trial,
+        images=replace(written.images, allow=settings.images_allow),
+        raft=replace(written.raft, snapshot_days=snapshot_days, **asdict(settings.policy)),
+    )
