@@ -42,6 +42,9 @@ inputs:
   ignore-firing-alarms:
     description: "true: ignore the alarms that are already firing, to deploy a fix; any other alarm still triggers a rollback"
     default: ""
+  allow-degraded:
+    description: "true: for blue/green, deploy even if old nodes are missing or unhealthy; a quorum is still required"
+    default: ""
   when-busy:
     description: "What to do if another deployment is running: fail (the default), skip, or replace, which rolls the other one back first"
     default: ""
@@ -103,6 +106,7 @@ runs:
         QUORUMSHIFT_APPLY_SETTINGS: ${{ inputs.apply-settings }}
         QUORUMSHIFT_EVERY_NODE: ${{ inputs.every-node }}
         QUORUMSHIFT_IGNORE_FIRING_ALARMS: ${{ inputs.ignore-firing-alarms }}
+        QUORUMSHIFT_ALLOW_DEGRADED: ${{ inputs.allow-degraded }}
         QUORUMSHIFT_WHEN_BUSY: ${{ inputs.when-busy }}
         QUORUMSHIFT_WAIT: ${{ inputs.wait }}
         QUORUMSHIFT_OUTCOME: ${{ inputs.outcome }}

@@ -205,7 +205,7 @@ _DEPLOY = (
     ),
     FunctionSpec(
         "VerifyRaft",
-        (*READ_TASKS, Need.LIST_DEPLOYMENTS, *_READ_ALARMS),
+        (*READ_TASKS, Need.LIST_DEPLOYMENTS, *_READ_ALARMS, *_MEASURE_TRAFFIC),
         reaches_nodes=True,
         settles=True,
     ),
@@ -240,6 +240,7 @@ _DEPLOY = (
             Need.READ_DEPLOYMENT,
             *_READ_EVIDENCE,
             *_READ_ALARMS,
+            "states:DescribeExecution",
         ),
         reaches_nodes=True,
         timeout_seconds=110,

@@ -53,6 +53,7 @@ if TYPE_CHECKING:
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.servers.base import ServerKind
     from quorumshift.usecases.approvals import ApprovalGate, Approver
+    from quorumshift.usecases.blue_repair import BlueRepair
     from quorumshift.usecases.bootstrap import Bootstrapper
     from quorumshift.usecases.ending import Finalizer, TrafficMeter
     from quorumshift.usecases.handover import Handover
@@ -335,6 +336,28 @@ class Wiring:
     @cached_property
     def alarms(self) -> AlarmReader:
         return self.engine.alarms(self.context)
+
+    def find_blue_alarms(self) -> list[str]:
+        """Return the alarms that ``allowDegraded`` ignores. Call it only between deployments."""
+        from quorumshift.adapters.aws.alarms import find_serving_alarms
+
+        names = [alarm.name for alarm in self.alarms.describe() if not alarm.off]
+        route = self.traffic_meter.route.leads_to()
+        return find_serving_alarms(self.client("cloudwatch"), names, route)
+
+    @cached_property
+    def blue_repair(self) -> BlueRepair:
+        from quorumshift.usecases.blue_repair import BlueRepair
+
+        return BlueRepair(
+            self.observer,
+            self.handover,
+            self.deployments,
+            self.handovers,
+            self.dialect,
+            self.clock,
+            self.policy,
+        )
 
     @cached_property
     def monitor(self) -> DeploymentMonitor:

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.poll import DeploymentObservation, poll_metrics
+from quorumshift.domain.deployment.poll import (
+    DeploymentDecision,
+    DeploymentObservation,
+    poll_metrics,
+)
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.logs import emit_metrics, logger
 from quorumshift.usecases.watching import PollIntervals
@@ -20,11 +25,14 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     w, state = wiring(), DeployState.read(event)
     previous = state.optional(DeploymentObservation, "observation")
-    seen = w.monitor.look(
+    degraded = state.allows_degraded
+    seen = replace(w.monitor, allows_degraded=degraded).look(
         state.deployment.id, previous, PollIntervals.of(state), state.missed.count
     )
     if seen.unseen:
         logger.warning("Could not poll the deployment: %s", seen.unseen)
     else:
         emit_metrics(poll_metrics(w.settings.service, seen, previous))
+        if degraded and seen.meaning and seen.meaning.decision is DeploymentDecision.WAIT:
+            w.blue_repair.run(state.deployment.id)
     return dict(to_json(seen))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.cluster.degraded import is_degraded
 from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import DeployState
 from tasks.wiring import answers_ping, evidence, wiring
@@ -22,5 +23,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     found = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
     if not verified.another:
         found["serving"] = w.traffic_meter.require(state.revision.old)
+        if is_degraded(verified.seen.observation, w.policy):
+            found["serving"] += (
+                ". The cluster is still degraded, so deploy a fix with --allow-degraded"
+            )
     state = DeployState.read({**event, "outcome": found})
     return {**to_json(w.messages.rolled_back(state, w.policy, verified.another)), **found}

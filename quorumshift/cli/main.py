@@ -98,6 +98,7 @@ _ELSEWHERE = {
 _WEAKENING = frozenset(
     {
         *(
+            "--allow-degraded",
             "--confirm",
             "--force",
             "--ignore-alarms",

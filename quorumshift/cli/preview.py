@@ -14,6 +14,7 @@ from quorumshift.cli.definition_file import placeholder_containers
 from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
 from quorumshift.config.drift import UPDATE_STACKS, Drift
+from quorumshift.domain.cluster.degraded import ONLY_BLUE_GREEN
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import ALWAYS_KNOWN
@@ -45,6 +46,8 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
 
     Raises ``InvalidRequest`` when what it names does not exist, and ``ObservationFailed``.
     """
+    if request.allow_degraded and service.node_by_node:
+        raise InvalidRequest(ONLY_BLUE_GREEN)
     views = service.views
     choice, differ = _of_file(service, request, file) if file else _of_request(service, request)
     live, after = choice.live, None if choice.copy else choice.base
@@ -62,6 +65,13 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         notes.append(f"the bake time is skipped, so {RISKS_OF_SKIPPING[Rule.BAKING]}")
     notes += _pre_deploy_notes(service, request)
     rings = ringing(service)
+    if request.allow_degraded:
+        ignored = [] if active else service.find_blue_alarms()
+        rings = tuple(alarm for alarm in rings if alarm.name not in ignored)
+        names = f" ({', '.join(ignored)})" if ignored else ""
+        notes.append(
+            f"the old nodes need only a quorum, and their target group's alarms are ignored{names}"
+        )
     if request.ignore_alarms:
         notes += _ignored(rings)
     elif request.ignore_firing_alarms:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.service import Cluster, Service
+from quorumshift.domain.cluster.degraded import is_degraded, suggest_override
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 from quorumshift.domain.data import to_json
@@ -132,12 +133,20 @@ class Views:
             return Order(busy=look.busy)
         seen = look.cluster
         verdict = cluster.verdict(seen)
-        refusals = [verdict.sentence] if verdict.decision is Decision.ABORT else []
+        reason = suggest_override(verdict.sentence, seen, cluster.policy)
+        refusals = [reason] if verdict.decision is Decision.ABORT else []
         waits = (
-            [f"the deployment will wait for the cluster to settle: {verdict.sentence}"]
+            [f"the deployment will wait for the cluster to settle: {reason}"]
             if verdict.decision is Decision.WAIT
             else []
         )
+        if request.allow_degraded and is_degraded(seen, cluster.policy):
+            found = verdict.evidence
+            refusals = []
+            waits = [
+                f"the cluster is degraded (healthy voters: {len(found.healthy)}, needed for a "
+                f"quorum: {found.quorum})"
+            ]
         prospect = preview_handover(seen, Colour.GREEN, cluster.dialect, cluster.policy)
         if prospect.plan.decision is PlanDecision.BLOCKED and not refusals:
             refusals.append(f"the vote handover is blocked: {prospect.plan.sentence}")

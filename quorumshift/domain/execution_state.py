@@ -288,8 +288,14 @@ class DeployState(_State):
         return request is not None and request.irreversible and changes
 
     @property
+    def allows_degraded(self) -> bool:
+        """Whether the request has ``allowDegraded``."""
+        request = self.known_request
+        return bool(request and request.allow_degraded)
+
+    @property
     def ignored_alarms(self) -> tuple[str, ...]:
-        """The names of the alarms that ``ignoreFiringAlarms`` applies to."""
+        """The names of the alarms that ``ignoreFiringAlarms`` or ``allowDegraded`` overrides."""
         verification = self.verification or Verification()
         return self.deployment.ignored_alarms or verification.ignored_alarms
 

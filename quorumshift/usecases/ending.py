@@ -145,11 +145,12 @@ class Finalizer:
         Raises ``ClusterUnsafe`` or ``ClusterUnsettled`` unless the cluster is healthy. If another
         deployment is in progress by now, nothing is checked.
         """
-        replaced_by = self.deployments.describe(deployment).replaced_by
-        if other := other_deployment(self.deployments, deployment) or replaced_by:
+        described = self.deployments.describe(deployment)
+        observer = self.observer.allow_degraded(described.allows_degraded)
+        if other := other_deployment(self.deployments, deployment) or described.replaced_by:
             return Verified(self.observer.judge_once(None), other)
         seen = require_healthy(
-            self.observer.wait_until_steady(None),
+            observer.advise(observer.wait_until_steady(None)),
             f"deployment {deployment} was rolled back, but the cluster is unhealthy",
         )
         self.clean_up(deployment)

@@ -84,7 +84,12 @@ class Handover:
         described = self._deployments.brief(deployment)
         over = why_superseded(self._deployments, described)
         stopped = described.progress is not Progress.RUNNING
-        return ClusterState(self._observer.observe(deployment), stopped, superseded=over)
+        return ClusterState(
+            self._observer.observe(deployment),
+            stopped,
+            superseded=over,
+            allows_degraded=described.allows_degraded,
+        )
 
     def busy(self) -> str:
         """The id of the deployment in progress; empty: there is none."""

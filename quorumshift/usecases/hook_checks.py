@@ -79,11 +79,15 @@ class HookChecks:
     trial: TrialLoad = TrialLoad()
     own: OwnChecks | None = None
 
+    def allow_degraded(self, allowed: bool) -> HookChecks:
+        """Return checks that require only a quorum of the old nodes, if ``allowed``."""
+        return replace(self, observer=self.observer.allow_degraded(allowed))
+
     def before_install(self, deployment: str) -> HookResult:
         """Check that the cluster is healthy, stable and as tolerant as the policy requires, and
         that its copies agree. Then lock a quorum of the votes."""
         seen = self.observer.wait_until_whole(deployment, self.observer.compare)
-        check = _of_cluster("BeforeInstall", seen)
+        check = _of_cluster("BeforeInstall", self.observer.advise(seen))
         if not check.passed:
             return check
         after = self.locks.lock_quorum(deployment)
@@ -193,7 +197,7 @@ class HookChecks:
         """Check that the cluster is still healthy, and that green runs the requested revision and
         image. Between two traffic steps of ECS, also run the team's own checks."""
         seen = self.observer.wait_until_healthy(deployment)
-        check = _of_cluster("BeforeAllowTraffic", seen)
+        check = _of_cluster("BeforeAllowTraffic", self.observer.advise(seen))
         if not check.passed:
             return check
         wrong, digests = self._trouble_of_images(deployment)

@@ -24,12 +24,14 @@ class HookInvocation:
     ``execution``: the id of CodeDeploy's invocation; empty with ECS.
     ``green``: green's share of the traffic, if ECS invokes the hook between two steps.
     ``asked``: the request's options as ECS passes them, which it may not show again.
+    ``allows_degraded``: the deployment was requested with ``allowDegraded``.
     """
 
     deployment: str
     execution: str
     green: float = 0.0
     asked: Mapping[str, Any] = field(default_factory=dict)
+    allows_degraded: bool = False
 
     @classmethod
     def read(cls, event: Any) -> HookInvocation:

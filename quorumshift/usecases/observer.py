@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar, cast
+from typing import Self, TypeVar, cast
 
 from quorumshift.domain.cluster.copies import Comparison, cannot_tell_now
+from quorumshift.domain.cluster.degraded import relax_for_old_nodes, suggest_override
 from quorumshift.domain.cluster.health import (
     Decision,
     Verdict,
@@ -76,6 +78,14 @@ class HealthWait:
         self._contract = contract
         self._clock = clock
         self._policy = policy
+        self._allows_degraded = False
+
+    def allow_degraded(self, allowed: bool) -> Self:
+        """Return a copy that requires only a quorum of the old nodes, if ``allowed``. The original
+        stays strict, because Lambda reuses it for later deployments."""
+        changed = copy.copy(self)
+        changed._allows_degraded = allowed
+        return changed
 
     def judge_once(self, deployment: str | None) -> HealthCheck:
         """Observe the cluster once, and judge its health."""
@@ -92,7 +102,7 @@ class HealthWait:
         cluster."""
         return self._until(
             deployment,
-            lambda earlier, later: steady(earlier, later, self._policy, self._contract),
+            lambda earlier, later: steady(earlier, later, self._policy_for(later), self._contract),
             apart=self._policy.stabilisation_seconds,
         )
 
@@ -103,11 +113,19 @@ class HealthWait:
         :func:`compare_copies`."""
 
         def judge(earlier: ClusterObservation, later: ClusterObservation) -> Verdict:
-            verdict = steady(earlier, later, self._policy, self._contract)
+            verdict = steady(earlier, later, self._policy_for(later), self._contract)
             copies = compare(later) if verdict.decision is Decision.PROCEED else None
             return with_copies(verdict, copies) if copies else verdict
 
         return self._until(deployment, judge, apart=self._policy.stabilisation_seconds)
+
+    def advise(self, seen: HealthCheck) -> HealthCheck:
+        """Add ``allowDegraded`` to the reasons of a blue/green refusal, if it would help."""
+        if self._allows_degraded:
+            return seen
+        *reasons, last = seen.verdict.reasons
+        reasons.append(suggest_override(last, seen.observation, self._policy))
+        return replace(seen, verdict=replace(seen.verdict, reasons=tuple(reasons)))
 
     def _until(
         self,
@@ -136,7 +154,10 @@ class HealthWait:
             first = self._try(deployment, deadline)
 
     def _assess(self, seen: ClusterObservation) -> Verdict:
-        return assess(seen, self._policy, self._contract)
+        return assess(seen, self._policy_for(seen), self._contract)
+
+    def _policy_for(self, seen: ClusterObservation) -> Policy:
+        return relax_for_old_nodes(seen, self._policy) if self._allows_degraded else self._policy
 
     def _try(self, deployment: str | None, deadline: float) -> ClusterObservation:
         return retry_until(lambda: self._observe(deployment), self._clock, deadline)

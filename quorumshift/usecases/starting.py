@@ -31,13 +31,16 @@ class Preflight:
     handovers: Handovers
     clock: Clock
 
-    def wait_until_votes_rest(self, execution: str, since: str) -> None:
+    def wait_until_votes_rest(self, execution: str, since: str, *, degraded: bool = False) -> None:
         """Wait until ``execution`` may start a deployment. If it has started one already, after
         ``since``, return at once.
 
         Raises ``DeploymentActive`` while the votes of an earlier deployment are still being moved,
         and ``Transient`` while a handover between deployments takes longer. A handover that starts
         later sees the new deployment and does nothing.
+
+        A ``degraded`` deployment starts after one wait, because that handover may be waiting for an
+        old task that never starts. The handover ends when it sees the deployment.
         """
         if not self._moving() or self.deployments.of_execution(execution, since):
             return
@@ -49,6 +52,8 @@ class Preflight:
                     "Wait for it to finish (check `quorumshift status`), then deploy again"
                 )
             if self.clock.now() >= deadline:
+                if degraded:
+                    return
                 raise Transient(
                     f"handover execution {moving} is moving votes to the running tasks; deploy "
                     "again when it has finished"

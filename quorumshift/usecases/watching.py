@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
+from quorumshift.domain.cluster.degraded import relax_for_old_nodes
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
@@ -97,7 +98,8 @@ _Look = TypeVar("_Look", DeploymentObservation, RollbackStatus)
 @dataclass(frozen=True, slots=True)
 class DeploymentMonitor:
     """Observes a deployment and its rollback. ``own``: the team's own checks, unless a hook runs
-    them between two traffic steps. ``analyzer``: its metric checks."""
+    them between two traffic steps. ``analyzer``: its metric checks. ``allows_degraded``:
+    the polled deployment was requested with ``allowDegraded``."""
 
     observer: Observer
     locks: VoteLocks
@@ -110,6 +112,7 @@ class DeploymentMonitor:
     policy: Policy
     own: OwnChecks | None = None
     analyzer: MetricAnalyzer | None = None
+    allows_degraded: bool = False
 
     def look(
         self,
@@ -144,6 +147,7 @@ class DeploymentMonitor:
         failures = self.green.failures(deployment)
         described = self.deployments.describe(deployment)
         cluster = self.observer.observe(deployment)
+        policy = relax_for_old_nodes(cluster, self.policy) if self.allows_degraded else self.policy
         return replace(
             counted,
             at=self.clock.now(),
@@ -152,7 +156,7 @@ class DeploymentMonitor:
             failures=failures,
             checks=self._answers(described),
             cluster=cluster,
-            verdict=assess(cluster, self.policy),
+            verdict=assess(cluster, policy),
         )
 
     def _answers(self, deployment: Deployment) -> tuple[HookResult, ...]:

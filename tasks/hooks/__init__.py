@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
@@ -34,6 +35,8 @@ def hook(stage: str, check: Callable[[Wiring, HookInvocation], HookResult | None
             return HookResult(
                 stage, False, f"{WAS_STOPPED}, so the checks were skipped", consequence=True
             )
+        if deployment.allows_degraded:
+            invocation = replace(invocation, allows_degraded=True)
         return check(w, invocation)
 
     def log_failure(deployment: str, reason: str) -> None:

@@ -5,5 +5,8 @@ from __future__ import annotations
 from tasks.hooks import hook
 
 handler = hook(
-    "BeforeAllowTraffic", lambda w, asked: w.checks.before_allow_traffic(asked.deployment)
+    "BeforeAllowTraffic",
+    lambda w, asked: w.checks.allow_degraded(asked.allows_degraded).before_allow_traffic(
+        asked.deployment
+    ),
 )

@@ -4,4 +4,9 @@ from __future__ import annotations
 
 from tasks.hooks import hook
 
-handler = hook("BeforeInstall", lambda w, asked: w.checks.before_install(asked.deployment))
+handler = hook(
+    "BeforeInstall",
+    lambda w, asked: w.checks.allow_degraded(asked.allows_degraded).before_install(
+        asked.deployment
+    ),
+)

@@ -185,6 +185,8 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
         request["everyNode"] = True
     if _flag(environment, "ignore-firing-alarms"):
         request["ignoreFiringAlarms"] = True
+    if _flag(environment, "allow-degraded"):
+        request["allowDegraded"] = True
     if when_busy := environment.get("QUORUMSHIFT_WHEN_BUSY", "").strip():
         if when_busy not in WHEN_BUSY:
             raise BadInput(f"when-busy: {when_busy!r} is not valid; use fail, skip or replace")

@@ -176,6 +176,13 @@ def add_start_options(command: Any, *, goes_back: bool = False) -> None:
         metavar="WHY",
         help="deploy during a deployment freeze (deployment.freeze), and record this reason",
     )
+    command.add_argument(
+        "--allow-degraded",
+        action="store_true",
+        help="for blue/green, continue even if old nodes are missing or unhealthy, and ignore the "
+        "old target group's alarms. A quorum is still required, and the new nodes must pass "
+        "every check",
+    )
     command.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
     command.add_argument(
         "--dry-run",
@@ -232,6 +239,7 @@ def start(
         "deploymentConfig": options.deployment_config,
         "initiator": initiator,
         "overrideFreeze": options.override_freeze,
+        "allowDegraded": options.allow_degraded or None,
     }
     name = options.execution_name or default_name(datetime.now(UTC), initiator)
     if not _NAME.fullmatch(name):

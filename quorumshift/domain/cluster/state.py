@@ -109,6 +109,8 @@ class ClusterState:
     """If the caller asked with :data:`COMPARE`, and the server kind compares: the result."""
     lock_minutes: int | None = None
     """For how long the functions of a guard lock; ``None``: they are of 0.2.0, or blue/green."""
+    allows_degraded: bool = False
+    """Whether the named deployment was requested with ``allowDegraded``."""
 
     @property
     def goal(self) -> Colour:

@@ -24,6 +24,8 @@ _WORD = re.compile(r"over r[0-9]+\b|\S+")
 _SERVED = re.compile(r"was:(sha256:[0-9a-f]{64})")
 _IGNORES = "ignores:"
 _ONE_WAY = "one-way"
+_DEGRADED = "relaxed"
+"""With a longer word, the longest mark wouldn't fit into a description."""
 _WAITS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
 
@@ -39,6 +41,7 @@ class Mark(KeepsUnknownKeys):
     ``unread``: the words that this version does not know.
     ``was``: the digest that served before, if that revision names its image by a tag.
     ``ignored_alarm_ids``: the ``alarm_id`` of each alarm that doesn't roll the deployment back.
+    ``allows_degraded``: the old nodes need only a quorum.
     """
 
     execution: str
@@ -49,6 +52,7 @@ class Mark(KeepsUnknownKeys):
     unread: tuple[str, ...] = ()
     was: str = ""
     ignored_alarm_ids: tuple[str, ...] = ()
+    allows_degraded: bool = False
 
 
 def mark_for(
@@ -60,6 +64,7 @@ def mark_for(
     approve: tuple[str, ...] = (),
     was: str = "",
     ignored_alarms: Iterable[str] = (),
+    allows_degraded: bool = False,
 ) -> Mark:
     """Build the mark of an execution that replaces the revision ``replaces`` with
     ``task_definition``. All three are ARNs."""
@@ -69,7 +74,14 @@ def mark_for(
     served = int(over) if before == family else None
     ids = tuple(map(alarm_id, ignored_alarms))
     return Mark(
-        digest, int(revision), served, irreversible, approve, was=was, ignored_alarm_ids=ids
+        digest,
+        int(revision),
+        served,
+        irreversible,
+        approve,
+        was=was,
+        ignored_alarm_ids=ids,
+        allows_degraded=allows_degraded,
     )
 
 
@@ -87,7 +99,9 @@ def describe(description: str, mark: Mark) -> str:
     asks = "".join(f" {word}" for pause, word in _WAITS.items() if pause in mark.approve)
     was = f" was:{mark.was}" if mark.was else ""
     ignores = f" {_IGNORES}{','.join(mark.ignored_alarm_ids)}" if mark.ignored_alarm_ids else ""
-    tail = f"[quorumshift {mark.execution} r{mark.revision}{over}{final}{asks}{was}{ignores}]"
+    degraded = f" {_DEGRADED}" if mark.allows_degraded else ""
+    options = f"{final}{asks}{was}{ignores}{degraded}"
+    tail = f"[quorumshift {mark.execution} r{mark.revision}{over}{options}]"
     head = description[: max(0, LONGEST_DESCRIPTION - len(tail) - 1)].rstrip()
     return f"{head} {tail}".lstrip()
 
@@ -104,10 +118,13 @@ def read_mark(description: str | None) -> Mark | None:
     was = next((one[1] for one in map(_SERVED.fullmatch, words) if one), "")
     ignores = next((word for word in words if word.startswith(_IGNORES)), "")
     ids = tuple(ignores.removeprefix(_IGNORES).split(",")) if ignores else ()
-    known = (f"r{revision}", f"over r{over}", f"was:{was}", ignores, _ONE_WAY, *_WAITS.values())
+    flags = (_ONE_WAY, _DEGRADED, *_WAITS.values())
+    known = (f"r{revision}", f"over r{over}", f"was:{was}", ignores, *flags)
     approve = tuple(pause for pause, word in _WAITS.items() if word in words)
     unread = tuple(word for word in words if word not in known)
-    return Mark(found[1], revision, over, _ONE_WAY in words, approve, unread, was, ids)
+    return Mark(
+        found[1], revision, over, _ONE_WAY in words, approve, unread, was, ids, _DEGRADED in words
+    )
 
 
 def unread_text(words: Sequence[str]) -> str:

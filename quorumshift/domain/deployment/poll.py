@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, ClassVar
 
+from quorumshift.domain.cluster.degraded import suggest_override
 from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
@@ -177,7 +178,19 @@ def assess_deployment(seen: DeploymentObservation, policy: Policy) -> Deployment
         final = must_go_on(seen.deployment, seen.cluster)
         found = _late(seen) if final else _danger(seen, policy)
         return found or DeploymentAssessment(DeploymentDecision.WAIT)
+    if seen.deployment.ended_by is EndedBy.ALARM:
+        return _with_override(_ending(seen), seen, policy)
     return _ending(seen)
+
+
+def _with_override(
+    found: DeploymentAssessment, seen: DeploymentObservation, policy: Policy
+) -> DeploymentAssessment:
+    """Recommend ``allowDegraded`` if the old nodes are degraded, and this deployment lacked it."""
+    is_blue_green = type(seen) is DeploymentObservation
+    if seen.deployment.allows_degraded or not is_blue_green:
+        return found
+    return replace(found, advice=suggest_override(found.advice, seen.cluster, policy))
 
 
 def failure_limit(desired: int) -> int:
@@ -213,9 +226,9 @@ def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment
     for alarm in seen.alarms:
         problem = worries.get(f"alarm {alarm.name}")
         if problem and seen.waited - problem.waited >= grace:
-            return _alarm(seen)
+            return _with_override(_alarm(seen), seen, policy)
     if (problem := worries.get("cluster")) and seen.at - problem.at >= _cluster_grace(seen, policy):
-        return _cluster(seen, problem)
+        return _with_override(_cluster(seen, problem), seen, policy)
     if (problem := worries.get(HANDOVER.name)) and (
         seen.waited - problem.waited >= HANDOVER_MINUTES * 60
         or approval_of(seen.checks).is_late(seen.at)

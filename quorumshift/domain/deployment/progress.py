@@ -100,7 +100,8 @@ class Deployment:
     ``replaced_by``: the id of the deployment that took its place before it had ended. Then nobody
     rolls it back.
     ``unread``: the words of its mark that this version does not know.
-    ``ignored_alarm_ids``: hashes of the alarm names that ``ignoreFiringAlarms`` applies to.
+    ``ignored_alarm_ids``: hashes of the alarm names that the request overrides.
+    ``allows_degraded``: the old nodes need only a quorum, as its request asked for.
     """
 
     id: str
@@ -120,6 +121,7 @@ class Deployment:
     replaced_by: str | None = None
     unread: tuple[str, ...] = ()
     ignored_alarm_ids: tuple[str, ...] = ()
+    allows_degraded: bool = False
 
     def ignores(self, alarm: str) -> bool:
         """Whether the request has overridden the alarm with this name."""

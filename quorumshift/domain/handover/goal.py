@@ -43,10 +43,10 @@ class Course:
     committed: bool = False
     """Whether the handover to green is stuck, and there is no path back to blue."""
 
-    def goal(self, facts: Facts, memory: Memory) -> Goal:
-        """Return the nodes that should vote."""
+    def goal(self, facts: Facts, memory: Memory, unfit: frozenset[str] = frozenset()) -> Goal:
+        """Return the nodes that should vote. ``unfit``: further addresses to leave out."""
         seen, policy = facts.observation, facts.policy
-        without = excluded_nodes(seen, memory, self.colour)
+        without = excluded_nodes(seen, memory, self.colour) | unfit
         if self.colour is Colour.GREEN or not self.last_resort:
             return goal_for(seen, self.colour, without=without)
         unreachable = memory.unreachable(policy)

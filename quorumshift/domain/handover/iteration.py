@@ -14,6 +14,7 @@ from quorumshift.domain.handover.between_deployments import (
     votes_belong_to,
     with_votes_locked,
 )
+from quorumshift.domain.handover.degraded import find_unfit_tasks, relax_for_rollback
 from quorumshift.domain.handover.facts import Facts, derive_facts
 from quorumshift.domain.handover.goal import Course, current_course, goal_for
 from quorumshift.domain.handover.locks import is_pinned
@@ -158,6 +159,9 @@ def _search(now: _Context, course: Course) -> Plan:
     """Plan for the course's goal. A learner whose task is gone is removed, not waited for."""
     facts, memory = now.facts, now.memory
     goal, policy = course.goal(facts, memory), course.relaxed(facts.policy, memory)
+    if now.state.allows_degraded and course.colour is Colour.BLUE:
+        goal = course.goal(facts, memory, find_unfit_tasks(facts.observation, memory.passed_over))
+        policy = relax_for_rollback(facts, goal, policy)
     plan = plan_towards(facts, goal, policy, _avoided(now, course))
     waits = plan.decision is PlanDecision.WAIT and plan.path
     if waits and (step := lost_learner_step(facts.observation, memory)):

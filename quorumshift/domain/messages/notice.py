@@ -380,6 +380,7 @@ def _facts(state: DeployState, without: Collection[str]) -> list[str]:
         "to": _name(state.revision.new),
         "image": state.revision.image,
         "traffic": request and state.deployment.id and request.deployment_config,
+        "override": "the old nodes need only a quorum" if state.allows_degraded else "",
         "alarms": ignored and f"ignored: {ignored}",
         "build": state.build.log,
         "snapshot": state.saved and state.saved.location,

@@ -22,9 +22,12 @@ KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
     "applySettings",
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
-    *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms"),
+    *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms", "allowDegraded"),
 )
-_WEAKENING = ("ignoreAlarms", "ignoreFiringAlarms", "overrideFreeze", "skipSnapshot", "skipBake")
+_WEAKENING = (
+    *("ignoreAlarms", "ignoreFiringAlarms", "overrideFreeze", "skipSnapshot", "skipBake"),
+    "allowDegraded",
+)
 """Keys that switch a safeguard off. They are never suggested."""
 _SOURCE_KEYS = ("repository", "commit")
 
@@ -86,6 +89,7 @@ class Request:
     ``skip_bake``: a rolling deployment does not wait for the bake of its first node.
     ``every_node``: what the revision changes in the first service is changed in the others too.
     ``ignore_firing_alarms``: alarms that fire before the deployment starts don't roll it back.
+    ``allow_degraded``: the old nodes of a blue/green deployment need only a quorum.
     """
 
     deployment_config: str
@@ -107,6 +111,7 @@ class Request:
     skip_bake: bool | None = None
     every_node: bool | None = None
     ignore_firing_alarms: bool | None = None
+    allow_degraded: bool | None = None
 
     @property
     def goes_back(self) -> bool:
@@ -212,6 +217,7 @@ def parse_request(
         skip_bake=_flag(value, "skipBake") or None,
         every_node=_flag(value, "everyNode") or None,
         ignore_firing_alarms=_flag(value, "ignoreFiringAlarms") or None,
+        allow_degraded=_flag(value, "allowDegraded") or None,
     )
 
 

@@ -152,6 +152,7 @@ class CodeDeployDeployments:
             revision=mark.revision if mark else None,
             ignores_alarms=override.get("enabled") is False and not (irreversible or ignored),
             ignored_alarm_ids=ignored,
+            allows_degraded=mark is not None and mark.allows_degraded,
             irreversible=irreversible,
             approve=mark.approve if mark else (),
             unread=mark.unread if mark else (),

@@ -85,6 +85,7 @@ def deployment_of(found: Mapping[str, Any], mark: Mark | None) -> Deployment:
         and alarms.get("enable") is False
         and not (irreversible or ignored),
         ignored_alarm_ids=ignored,
+        allows_degraded=mark is not None and mark.allows_degraded,
         irreversible=irreversible,
         approve=mark.approve if mark else (),
         unread=mark.unread if mark else (),

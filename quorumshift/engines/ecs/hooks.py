@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.deployment.marks import read_mark
 from quorumshift.domain.deployment.strategy import RECONCILE
 from quorumshift.domain.errors import Transient
 from quorumshift.engines.blue_green import Hook
-from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
+from quorumshift.engines.ecs.hook_call import AT, FOR, HookCall, HookReply, HookStatus
+from quorumshift.engines.ecs.listed import OWN_SECONDS
 from quorumshift.logs import logger
 from quorumshift.names import HOOKS
 from quorumshift.usecases.hooks import HookInvocation
@@ -39,12 +41,22 @@ def handle(hook: Hook, event: Any) -> dict[str, Any]:
     return reply.document(call.asked)
 
 
+def _allows_degraded(hook: Hook, call: HookCall) -> bool:
+    """Read the override from the first hook's event, because ECS may not show the mark elsewhere
+    yet. The service keeps the mark for deployments that others start, so it must be recent."""
+    mark = read_mark(str(call.asked.get(FOR, "")))
+    if mark is None or not mark.allows_degraded:
+        return False
+    return hook.handover_ports().clock.now() - float(call.asked.get(AT) or 0) <= OWN_SECONDS
+
+
 def _run(hook: Hook, call: HookCall) -> HookReply:
     if hook.name == HOOKS[-1]:  # passes when the votes have moved, also back in a rollback
         from quorumshift.engines.ecs.handover_gate import HandoverGate
 
         return HandoverGate(*hook.handover_ports()).answer(call)
-    result = hook.run(HookInvocation(call.deployment, "", call.green, call.asked))
+    degraded = _allows_degraded(hook, call)
+    result = hook.run(HookInvocation(call.deployment, "", call.green, call.asked, degraded))
     if not result["answered"]:
         return call.again(_RETRY_SECONDS)
     return HookReply(HookStatus.SUCCEEDED if result["passed"] else HookStatus.FAILED)

@@ -1,0 +1,54 @@
+"""Decides what ``allowDegraded`` requires of a cluster, and when to recommend it.
+
+A cluster is *degraded* if it has a quorum, but fewer healthy voters than the policy requires. The
+override relaxes only the health checks. The handover to green keeps the configured policy, because
+the planner already accepts a start below that policy as long as no step makes it worse.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorumshift.domain.cluster.health import Decision, assess, health_of
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.cluster.policy import Policy
+
+ONLY_BLUE_GREEN = (
+    "--allow-degraded (allowDegraded in a request) applies only to blue/green deployments, so "
+    "remove it. If a rolling deployment is waiting, `quorumshift status` shows why and how to "
+    "continue"
+)
+_ADVICE = (
+    "The cluster still has a quorum, so if the old nodes cannot be restored, deploy or roll back "
+    "with --allow-degraded (allow-degraded in the GitHub action, allowDegraded in a request)."
+)
+
+
+def can_meet_policy(seen: ClusterObservation, policy: Policy) -> bool:
+    """Whether the service's desired count allows as many voters as the policy requires."""
+    return seen.desired_voters >= max(policy.minimum_voters, 2 * policy.tolerance + 1)
+
+
+def relax_for_old_nodes(seen: ClusterObservation, policy: Policy) -> Policy:
+    """Return a policy that requires only a quorum, unless green may be why voters are missing."""
+    unhealthy = health_of(seen, policy).complaints
+    green_fails = any(n.colour is Colour.GREEN and n.address in unhealthy for n in seen.voters)
+    blue_votes = any(node.colour is Colour.BLUE for node in seen.voters)
+    if green_fails or not blue_votes or not can_meet_policy(seen, policy):
+        return policy
+    return replace(policy, tolerance=0, minimum_voters=1)
+
+
+def is_degraded(seen: ClusterObservation, policy: Policy) -> bool:
+    """Whether the cluster fails the health check, but would pass it with ``allowDegraded``."""
+    if assess(seen, policy).decision is Decision.PROCEED:
+        return False
+    return assess(seen, relax_for_old_nodes(seen, policy)).decision is Decision.PROCEED
+
+
+def suggest_override(text: str, seen: ClusterObservation | None, policy: Policy) -> str:
+    """Append a recommendation of ``allowDegraded`` to a refusal, if the override would help."""
+    # Once green votes, a missing voter may have been one of green's.
+    if seen is None or any(node.colour is Colour.GREEN for node in seen.voters):
+        return text
+    return f"{text} {_ADVICE}" if is_degraded(seen, policy) else text

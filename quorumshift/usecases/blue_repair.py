@@ -1,0 +1,64 @@
+"""Replaces crashed blue voters while a deployment with ``allowDegraded`` shifts the traffic.
+
+The reconciler leaves the votes alone during a deployment, and an ordinary deployment rolls back
+when it loses its spare voter. A degraded one continues, so without this repair the old version's
+second crash would cost the quorum.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.handover.degraded import plan_repair
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.logs import logger
+from quorumshift.ports.deployments import DeploymentReader, Handovers
+from quorumshift.ports.system import Clock
+from quorumshift.usecases.handover import Handover
+from quorumshift.usecases.observer import Observer
+
+_LONGEST_SECONDS = 10.0
+"""How long one poll spends on the repair. The next poll continues it."""
+_PAUSE_SECONDS = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class BlueRepair:
+    """Performs the steps of ``plan_repair``."""
+
+    observer: Observer
+    handover: Handover
+    deployments: DeploymentReader
+    handovers: Handovers
+    capabilities: Capabilities
+    clock: Clock
+    policy: Policy
+
+    def run(self, deployment: str) -> None:
+        """Repair what can be repaired now. A rejected step doesn't stop the deployment."""
+        try:
+            self._perform_steps(deployment)
+        except (ChangeRefused, Transient) as error:
+            logger.warning("Could not replace a blue voter; the next poll will retry: %s", error)
+
+    def _perform_steps(self, deployment: str) -> None:
+        deadline = self.clock.now() + _LONGEST_SECONDS
+        awaits_learner = False
+        while self.clock.now() < deadline:
+            seen = self.observer.observe(deployment)
+            step = plan_repair(derive_facts(seen, self.capabilities, self.policy))
+            if step is not None and self._may_change_votes(deployment):
+                self.handover.apply(step, seen)
+                logger.info("Replacing a blue voter: %s %s", step.kind.value, step.address)
+                awaits_learner = step.kind is StepKind.ADMIT
+            elif not awaits_learner:
+                return
+            self.clock.sleep(_PAUSE_SECONDS)
+
+    def _may_change_votes(self, deployment: str) -> bool:
+        is_running = self.deployments.brief(deployment).progress is Progress.RUNNING
+        return is_running and not self.handovers.state(deployment).running
