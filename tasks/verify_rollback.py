@@ -24,8 +24,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if not verified.another:
         found["serving"] = w.traffic_meter.require(state.revision.old)
         if is_degraded(verified.seen.observation, w.policy):
-            found["serving"] += (
-                ". The cluster is still degraded, so deploy a fix with --allow-degraded"
-            )
+            found["serving"] += ", but the cluster is still degraded"
     state = DeployState.read({**event, "outcome": found})
     return {**to_json(w.messages.rolled_back(state, w.policy, verified.another)), **found}

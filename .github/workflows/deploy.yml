@@ -27,6 +27,9 @@ on:
       ignore-firing-alarms:
         description: Ignore the alarms that are already firing, to deploy a fix
         type: boolean
+      allow-degraded:
+        description: Deploy even if old nodes are missing or unhealthy
+        type: boolean
 
 permissions: {}
 
@@ -77,6 +80,7 @@ jobs:
           description: ${{ inputs.description || github.event.head_commit.message }}
           deployment-config: ${{ inputs.deployment-config }}
           ignore-firing-alarms: ${{ inputs.ignore-firing-alarms }}
+          allow-degraded: ${{ inputs.allow-degraded }}
       - if: steps.deploy.outcome == 'skipped'
         run: echo "::warning::Nothing was deployed. Set the variables of docs/reference/github-actions.md in the environment production."
       # The page of the deployment, which anybody who may read the repository can open.

@@ -257,7 +257,7 @@ class Record(_OptionalInRecord):
     ``seconds``: how long it took, or has taken so far.
     ``next``: the command that the operator most likely needs now.
     ``nodeByNode``: only for a rolling deployment.
-    ``ignoredAlarms``: the alarms that ``ignoreFiringAlarms`` applied to, if there were any.
+    ``ignoredAlarms``: the alarms that ``ignoreFiringAlarms`` or ``allowDegraded`` applied to.
     ``summary``: a heading that names the versions involved, for example after a rollback.
     ``ranPreDeploy``: present if a pre-deploy step has run, or may have.
     """

@@ -68,3 +68,8 @@ def test_the_root_configuration_matches_the_workflow(tmp_path):
     assert f"https://github.com/{source}" == f"{build.repository}@0a1b2c3"
     assert WORKFLOW["jobs"]["deploy"]["environment"] == github.environment
     assert WORKFLOW[True]["push"]["branches"] == [build.branch]  # YAML reads `on` as true
+
+
+def test_allow_degraded_is_only_sent_when_it_is_true():
+    assert json.loads(read(allow_degraded="true").input)["allowDegraded"] is True
+    assert "allowDegraded" not in json.loads(read(allow_degraded="false").input)

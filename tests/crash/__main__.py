@@ -35,6 +35,7 @@ from tests.crash.campaign import (
     tally,
     tally_of_seeds,
 )
+from tests.crash.degraded import DEGRADED_ENGINES
 from tests.crash.faults import Schedule, read, tell
 from tests.crash.rolling.attended import ATTENDED, EVERY_SHAPE
 from tests.crash.rolling.world import (
@@ -50,6 +51,7 @@ _SEVERAL = {
     ROLLING: ROLLING_ENGINES,
     "declared": (*DECLARED_ENGINES, *SHAPES_AND_ANSWERS),
     "attended": EVERY_SHAPE,
+    "degraded": DEGRADED_ENGINES,
 }
 _AT_ONCE = 50
 _PARTS = 40

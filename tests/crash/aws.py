@@ -67,6 +67,8 @@ class Aws:
         self.logs = Logs(lambda: hub.now)
         self.tables = Tables()
         self.alarms = Alarms(lambda: self._hub.now)
+        self.alarm_groups: dict[str, str] = {}
+        """Further alarms, and the target group that each one watches."""
         self.listens = True
         self.source = Source(hub)
         self.operations: dict[str, dict[str, Operation]] = {
@@ -110,7 +112,10 @@ class Aws:
             "get_deployment_target": self._target,
             "get_deployment_group": lambda **_: {
                 "deploymentGroupInfo": {
-                    "alarmConfiguration": {"enabled": self.listens, "alarms": [{"name": ALARM}]}
+                    "alarmConfiguration": {
+                        "enabled": self.listens,
+                        "alarms": [{"name": name} for name in (ALARM, *self.alarm_groups)],
+                    }
                 }
             },
             "stop_deployment": self._stop_deployment,
@@ -146,6 +151,8 @@ class Aws:
         made = self._engine.create(description, asked, ignores_alarms=off)
         if made is None:
             raise refusal("DeploymentLimitExceededException")
+        if watched := (given.get("overrideAlarmConfiguration") or {}).get("alarms"):
+            made.unwatched = {ALARM, *self.alarm_groups} - {one["name"] for one in watched}
         return {"deploymentId": made.id}
 
     def _get_deployment(self, deploymentId: str) -> dict[str, Any]:
@@ -362,6 +369,11 @@ class Aws:
                     "AlarmName": name,
                     "StateValue": "ALARM" if name in self.alarms else "OK",
                     "StateReason": "Threshold Crossed",
+                    "Dimensions": [
+                        {"Name": "TargetGroup", "Value": f"targetgroup/{group}/1"}
+                        for alarm, group in self.alarm_groups.items()
+                        if alarm == name
+                    ],
                     "StateTransitionedTimestamp": when(self.alarms.since.get(name, 0)),
                 }
                 for name in AlarmNames

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from quorumshift_rehearsal import CODEDEPLOY
+from tests.crash.degraded import DEGRADED_ENGINES, DegradedWorld
 from tests.crash.faults import APIS, EVENTS, USERS, Fault, Schedule, crowded, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
 from tests.crash.rolling.attended import ATTENDED, AttendedWorld, sick_day
@@ -81,6 +82,8 @@ def world_of(engine: str) -> type[World]:
     """The kind of world in which this engine deploys."""
     if engine.endswith(ATTENDED):
         return AttendedWorld
+    if engine in DEGRADED_ENGINES:
+        return DegradedWorld
     return RollingWorld if engine.startswith(ROLLING) else World
 
 
@@ -232,6 +235,8 @@ def size_of(seed: int, engine: str = "") -> int:
     """How many tasks the service has in the run of a seed. The commands take no even number."""
     if engine.endswith(ATTENDED):
         return 5 if seed % 5 == 0 else 3
+    if engine in DEGRADED_ENGINES:
+        return 5 if seed % 7 == 0 else 3
     return 5 if seed % 7 == 0 else 4 if seed % 3 == 0 else 3
 
 

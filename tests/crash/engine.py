@@ -52,6 +52,7 @@ class Deployment:
     answers: dict[str, str] = field(default_factory=dict)
     late: list[str] = field(default_factory=list)
     ignores_alarms: bool = False
+    unwatched: set[str] = field(default_factory=set)
     undoes: str = ""
     undone_by: str = ""
     stopped: bool = False
@@ -73,7 +74,7 @@ class Engine:
         self, hub: Hub, service: Service, ask: Callable[[str, dict[str, str]], None]
     ) -> None:
         self.all: dict[str, Deployment] = {}
-        self.rings: Callable[[], bool] = lambda: False
+        self.rings: Callable[[Deployment], bool] = lambda _: False
         self.tell: Callable[[], None] = lambda: None
         """Called when a hook has answered, and when a deployment has ended."""
         self.asks_again = True
@@ -199,7 +200,7 @@ class Engine:
         while True:
             if one.stopped and not one.final:
                 raise Over("Stopped", "MANUAL_STOP")
-            if self.rings() and self._heeds_alarms(one):
+            if self.rings(one) and self._heeds_alarms(one):
                 raise Over("Stopped", "ALARM_ACTIVE")
             if holds():
                 return

@@ -53,10 +53,14 @@ class Watcher:
         """How many voters are up."""
         return sum(one.up for one in self.world.cluster.voters())
 
+    def fewest_voters(self) -> int:
+        """The number of healthy voters that a step of ours must leave, if it had that many."""
+        return min(3, self.world.size)
+
     def stepped(self, step: str, before: int, stood: bool, died: int) -> None:
         """After a step of ours: how many voters were up ``before`` it, whether they were a quorum,
         and how many had ``died`` since it was sent; negative: so many came back."""
-        after, least = self.healthy_voters(), min(3, self.world.size)
+        after, least = self.healthy_voters(), self.fewest_voters()
         if step.startswith("release") and self.world.service.desired < least:
             least = 0  # a person wants too few tasks, so ECS ends the released blue voter
         if stood and not self.world.cluster.has_quorum():

@@ -155,7 +155,7 @@ class World:
             ", ".join(given["tasks"]),
             lambda: protect(**given),
         )
-        self.engine.rings = lambda: self.aws.listens and bool(self.aws.alarms)
+        self.engine.rings = lambda one: self.aws.listens and bool(self.aws.alarms - one.unwatched)
         self.watcher = self.watcher_kind(self)
         self.hub.looks = self.watcher.look
         self.raft = RememberingRaft(self.cluster)

@@ -261,7 +261,7 @@ def what_is_refused(stage: Stage) -> None:
     assert "revision 'sample:99' was not found" in said
     assert stage.json(0, "history") == before
     source = ("--source", "somebody/else@0123456", "--description", "why")
-    source = (*source, "--override-freeze", "a test", "--ignore-firing-alarms")
+    source = (*source, "--override-freeze", "a test", "--ignore-firing-alarms", "--allow-degraded")
     where = ("--region", REGION, "--profile", "stage")
     page, said = stage.run(4, "deploy", *source, "--irreversible", "--yes", *where)
     assert "CAUTION    this deployment is irreversible" in said
@@ -387,7 +387,7 @@ def settled(stage: Stage) -> Any:
 def a_rollback_that_is_stopped(stage: Stage) -> None:
     shift = ("--deployment-config", "CodeDeployDefault.ECSLinear10PercentEvery3Minutes")
     words = ("--description", "too red", "--initiator", "me", "--execution-name", "release-42")
-    shift = (*shift, "--override-freeze", "too red to wait")
+    shift = (*shift, "--override-freeze", "too red to wait", "--allow-degraded")
     asked = ("--ignore-alarms", "--no-snapshot", "--approval", *shift, *words)
     with stage.on_a_terminal("no\n"):
         _, said = stage.run(4, "rollback", *asked, "--no-wait")
@@ -401,6 +401,7 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     assert (document["execution"], document["ending"]) == ("release-42", "running")
     assert document["request"]["ignoreAlarms"] is True
     assert document["request"]["skipSnapshot"] is True
+    assert document["request"]["allowDegraded"] is True
     page, said = stage.run(0, "rollback", *asked, "--yes", "--wait-until", "Install")
     assert "already started" in said
     assert "Reached Install. To keep watching, run: quorumshift watch release-42" in said
@@ -643,7 +644,7 @@ STEPS = (
         uses=(
             "deploy --task-definition --deployment-config --source --description --override-freeze",
             "deploy --irreversible --no-irreversible --no-approval --approval-at --wait-until",
-            "deploy --config --region --profile --output --ignore-firing-alarms",
+            "deploy --config --region --profile --output --ignore-firing-alarms --allow-degraded",
             "rollback --to --no-approval --approval-at",
         ),
     ),
@@ -657,7 +658,7 @@ STEPS = (
         a_rollback_that_is_stopped,
         uses=(
             "rollback --ignore-alarms --no-snapshot --approval --deployment-config --description",
-            "rollback --initiator --execution-name --override-freeze",
+            "rollback --initiator --execution-name --override-freeze --allow-degraded",
             f"rollback --yes --wait --no-wait --wait-until --web {USUAL}",
             f"approve {ANSWER}",
             f"stop --reason --comment --initiator --wait --no-wait --web {USUAL}",

@@ -68,6 +68,7 @@ def test_the_longest_mark_fits_into_a_codedeploy_description():
         "app:999999",
         irreversible=True,
         approve=APPROVALS,
+        allows_degraded=True,
         was=f"sha256:{'a' * 64}",
         ignored_alarms=[str(number) * 255 for number in range(10)],
     )

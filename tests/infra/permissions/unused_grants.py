@@ -25,6 +25,7 @@ _SERVES = "measures which revision serves"
 _IN_THE_WAY = "finds out whether another deployment is why the cluster is not healthy"
 _UNWATCHED = "CodeDeploy requires it for a deployment that no alarm may stop"
 _FIRING = "reads the alarms for ignoreFiringAlarms; used in tests/rehearsal/test_incident.py"
+_DEGRADED = "only with allowDegraded, as in tests/workflows/test_degraded.py"
 _PRE_DEPLOY = "only with pre-deploy steps, as in tests/rehearsal/test_incident.py"
 _REGISTER = "ECS requires it to register a revision with tags or roles"
 _SCALES = "Application Auto Scaling requires it from whoever registers a scalable target"
@@ -134,6 +135,8 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "iam:PassRole": _REGISTER,
     },
     "VerifyRaft": {
+        "elasticloadbalancing:DescribeListeners": _DEGRADED,
+        "elasticloadbalancing:DescribeTargetHealth": _DEGRADED,
         "cloudwatch:DescribeAlarms": _FIRING,
         "codedeploy:GetDeploymentGroup": _FIRING,
         **_HEALTH,
@@ -163,7 +166,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
         **dict.fromkeys(_SAVES, _SNAPSHOT),
         **dict.fromkeys(READ_SECRET, _SNAPSHOT),
     },
-    "PollDeployment": _LOCKS,
+    "PollDeployment": {**_LOCKS, "states:DescribeExecution": _DEGRADED},
     "VerifyOutcome": {**_CLEANS_UP, **_LOCKS},
     "PollRollback": {
         **_HEALTH,

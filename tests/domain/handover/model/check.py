@@ -26,7 +26,7 @@ import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.goal import goal_for, last_resort_goal, last_resort_policy
 from quorumshift.domain.handover.planner import fallback_goal, plan
@@ -107,15 +107,20 @@ class Check(Properties):
             known = self.plans[key] = self._planned(*key, refused)
         return known
 
+    def find_unfit(self, goal: str, seen: ClusterObservation) -> frozenset[str]:
+        """Return the addresses to leave out of the goal."""
+        return frozenset()
+
     def _planned(self, nodes: Nodes, goal: str, last_resort: bool, refused: RefusedSteps) -> Plan:
         rules, policy = self.rules, self.rules.policy
         seen = observe(nodes, rules.desired)
-        wanted = goal_for(seen, Colour(goal))
+        unfit = self.find_unfit(goal, seen)
+        wanted = goal_for(seen, Colour(goal), without=unfit)
         if last_resort:
             unhealthy = frozenset(str(at) for at, node in enumerate(nodes) if not node.votes)
             silent = silent_tasks(nodes)
             wanted = last_resort_goal(
-                seen, Colour.BLUE, policy, unreachable=silent, unhealthy=unhealthy
+                seen, Colour.BLUE, policy, unreachable=silent, unhealthy=unhealthy, without=unfit
             )
             policy = last_resort_policy(policy, unreachable=silent_votes(nodes))
         return self.planner(seen, wanted, rules.dialect, policy, refused)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.steps import LockCover, Plan, PlanDecision, Step, StepKind
 from tests.domain.handover.model.worlds import (
     BITS,
@@ -40,6 +41,10 @@ class Properties:
     ends: dict[str, int] = field(default_factory=dict, kw_only=True)
     """How often runs came to each end, and how many steps had fewer locks than a quorum."""
 
+    def required_policy(self, world: World) -> Policy:
+        """The policy whose tolerance and number of voters apply in this world."""
+        return self.rules.policy
+
     def check_step(self, world: World, step: Step, after: Nodes, cover: LockCover) -> None:
         """One step of the plan. ``after``: the nodes after it."""
         self._check_writes(world, step)
@@ -69,7 +74,7 @@ class Properties:
     def _check_votes(self, world: World, step: Step, after: Nodes) -> None:
         """The quorum stays, and so do the tolerance and the number of voters that the policy
         requires, or that there were before."""
-        before, policy = world.nodes, self.rules.policy
+        before, policy = world.nodes, self.required_policy(world)
         tolerance = 0 if world.last_resort and silent_votes(before) else policy.tolerance
         well = all(node.votes for node in before if node.role == VOTER)
         if world.goal == BLUE and well and step.kind in (StepKind.ADMIT, StepKind.END):
@@ -188,12 +193,12 @@ class Properties:
         votes = sum(node.role == VOTER for node in world.nodes)
         wanted = min(tasks, self.rules.desired)
         fewer = world.last_resort and bool(silent_tasks(world.nodes))
-        least = min(self.rules.policy.minimum_voters, wanted)
+        least = min(self.required_policy(world).minimum_voters, wanted)
         enough = votes == wanted or (fewer and votes >= least)
         self.require(enough, "done without all votes", world, None)
         leads = any(n.leads and n.colour == world.goal for n in world.nodes)
         self.require(leads, "nobody leads", world, None)
-        tolerance = 0 if fewer else self.rules.policy.tolerance
+        tolerance = 0 if fewer else self.required_policy(world).tolerance
         self.require(spare(world.nodes) >= tolerance, "done below tolerance", world, None)
 
     def _check_locks_of_goal(self, world: World) -> None:

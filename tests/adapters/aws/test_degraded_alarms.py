@@ -1,0 +1,37 @@
+"""Which alarms belong to the old version's target group."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from quorumshift.adapters.aws.alarms import find_serving_alarms
+from quorumshift.domain.deployment.serving import ForwardedGroup
+
+
+def metric(group):
+    return {"Dimensions": [{"Name": "TargetGroup", "Value": f"targetgroup/{group}/0a1b"}]}
+
+
+def expression(*metrics):
+    return {"Metrics": [{"Expression": "a / b"}, *({"MetricStat": {"Metric": m}} for m in metrics)]}
+
+
+ALARMS = {
+    "old": metric("a"),
+    "old ratio": expression(metric("a"), metric("a")),
+    "new": metric("b"),
+    "both": expression(metric("a"), metric("b")),
+    "old and service-wide": expression(metric("a"), {}),
+    "service-wide": {},
+}
+
+
+@pytest.mark.parametrize(
+    ("weights", "expected"), [((100, 0), ["old", "old ratio"]), ((90, 10), []), ((0, 0), [])]
+)
+def test_an_alarm_that_could_watch_the_new_version_is_never_ignored(weights, expected):
+    cloudwatch = Mock()
+    alarms = [{"AlarmName": name, **alarm} for name, alarm in ALARMS.items()]
+    cloudwatch.describe_alarms.return_value = {"MetricAlarms": alarms}
+    route = [ForwardedGroup(name, weight, ()) for name, weight in zip("ab", weights, strict=True)]
+    assert find_serving_alarms(cloudwatch, [*ALARMS], route) == expected

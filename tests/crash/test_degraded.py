@@ -1,0 +1,40 @@
+"""The crash matrix for ``allowDegraded``, and the override's engine-specific limits."""
+
+import pytest
+
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.engines.ecs.listed import OWN_SECONDS, ListedDeployments
+from tasks.rolling.validate_request import handler as validate
+from tests.crash.campaign import tally_of_seeds
+from tests.crash.degraded import DEGRADED_ENGINES, FIX
+from tests.crash.rolling.world import RollingWorld
+from tests.crash.scripted import B2, Stepped
+from tests.sample import EXECUTION
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("first", [0, 60, 120])
+def test_random_faults_on_a_degraded_cluster_break_no_invariant(first):
+    tally = tally_of_seeds(range(first, first + 60), DEGRADED_ENGINES)
+    assert not tally.wrong, "\n".join(tally.wrong)
+    assert {"Deployed", "RolledBack"} <= tally.ends.keys()
+
+
+@pytest.mark.parametrize(("age", "status"), [(0, "SUCCEEDED"), (OWN_SECONDS + 1, "FAILED")])
+def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_over(
+    monkeypatch, age, status
+):
+    world = Stepped("ecs")
+    with world.patched():
+        world.deploy("BeforeInstall", **FIX)
+        monkeypatch.setattr(ListedDeployments, "mark", lambda *_: None)
+        world.silence(B2)
+        world.sleep(age)
+        assert world.hook() == status
+
+
+@pytest.mark.extended
+def test_the_guard_refuses_a_request_with_the_override():
+    world = RollingWorld(engine="rolling:static")
+    with world.patched(), pytest.raises(InvalidRequest, match="only to blue/green"):
+        validate({"input": FIX, "execution": EXECUTION}, None)

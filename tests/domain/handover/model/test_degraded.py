@@ -1,0 +1,106 @@
+"""The model check for ``allowDegraded``: blue starts without a spare voter."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover import degraded
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.planner import plan
+from tests.domain.handover.model.check import Check, report
+from tests.domain.handover.model.starts import ordinary
+from tests.domain.handover.model.worlds import (
+    BLUE,
+    GREEN,
+    LEARNER,
+    NONE,
+    VOTER,
+    Flaw,
+    N,
+    Rules,
+    majority,
+    tidy,
+)
+
+pytestmark = pytest.mark.slow
+THREE = Rules((3, 3), 3, Policy(), faults=1, late=True, last=True)
+HUNG, GONE = N(BLUE, VOTER, alive=False), N(NONE, VOTER, alive=False)
+
+
+def start(healthy, green, *failed):
+    return [tidy((*nodes, *failed)) for nodes in ordinary(healthy, green)]
+
+
+SETS = {
+    "two voters are left": (THREE, start(2, 3)),
+    "one voter is left": (THREE, start(1, 3)),
+    "a stopped task is still a voter": (THREE, start(2, 3, GONE)),
+    "a voter is hung": (THREE, start(2, 3, HUNG)),
+    "blue restarts": (replace(THREE, late=False), start(2, 3, GONE)),
+    "two of five have failed": (
+        replace(THREE, sizes=(5, 5), desired=5, one_in=12),
+        start(3, 5, HUNG, GONE),
+    ),
+}
+
+
+def plan_with_override(seen, goal, capabilities, policy, refused):
+    if all(seen.node(address).colour is Colour.BLUE for address in goal.voters):
+        policy = degraded.relax_for_rollback(derive_facts(seen, capabilities, policy), goal, policy)
+    return plan(seen, goal, capabilities, policy, refused)
+
+
+def count_blue_votes(world):
+    return sum(node.votes and node.colour == BLUE for node in world.nodes)
+
+
+class DegradedCheck(Check):
+    """Every property still applies, except that a rollback may end with only blue's voters."""
+
+    def find_unfit(self, goal, seen):
+        return degraded.find_unfit_tasks(seen, frozenset()) if goal == BLUE else frozenset()
+
+    def required_policy(self, world):
+        policy, votes = self.rules.policy, count_blue_votes(world)
+        could_join = any(n.colour == BLUE and n.alive and n.role != VOTER for n in world.nodes)
+        drops_a_copy = votes < 2 and any(n.votes and n.colour == GREEN for n in world.nodes)
+        if world.goal == GREEN or could_join or drops_a_copy:
+            return policy
+        return replace(policy, tolerance=0, minimum_voters=min(policy.minimum_voters, votes))
+
+    def _check_votes_of_goal(self, world):
+        if world.goal == BLUE:  # a dead task isn't waited for
+            world = world._replace(
+                nodes=tuple(n for n in world.nodes if n.alive or n.role == VOTER)
+            )
+        super()._check_votes_of_goal(world)
+
+    def check_stuck(self, world, now):
+        super().check_stuck(world, now)
+        # A learner that never catches up is passed over after a time, which the model doesn't have.
+        has_dead_learner = any(n.role == LEARNER and not n.alive for n in world.nodes)
+        can_finish = count_blue_votes(world) >= max(2, majority(world.nodes))
+        self.require(has_dead_learner or not can_finish, "the rollback never ends", world, None)
+
+
+@pytest.mark.parametrize("name", SETS)
+def test_a_degraded_cluster_is_handed_over_or_rolled_back_safely(name):
+    rules, starts = SETS[name]
+    check = DegradedCheck(rules, planner=plan_with_override)
+    report(name, check.run(starts), check)
+    assert {"done green", "done blue"} <= check.ends.keys()
+
+
+def test_the_check_finds_a_rollback_that_waits_for_a_third_blue_voter():
+    with pytest.raises(Flaw, match="the rollback never ends"):
+        DegradedCheck(THREE).run(start(2, 3))
+
+
+def test_the_check_finds_a_rollback_to_a_single_copy(monkeypatch):
+    monkeypatch.setattr(degraded, "_FEWEST_COPIES", 1)
+    with pytest.raises(Flaw, match=r"tolerance is broken|fewer voters"):
+        DegradedCheck(THREE, planner=plan_with_override).run(start(2, 3))
