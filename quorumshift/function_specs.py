@@ -394,6 +394,7 @@ _KEEP = FunctionSpec(
         *_RESUME_HANDOVER,
         *_READ_EVIDENCE,
         *_NOTIFY,
+        *_MEASURE_TRAFFIC,
         Need.STOP_DEPLOYMENT,
         READ_INSTANCES,
         "ecs:StopTask",

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
     from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+    from quorumshift.adapters.aws.listeners import ProductionListener
     from quorumshift.adapters.aws.logs import TaskLogs
     from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
     from quorumshift.adapters.aws.sns import SnsNotifier
@@ -66,6 +67,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.pre_deploy import PreDeploySteps
     from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
     from quorumshift.usecases.recovering import QuorumRecovery, Snapshots
+    from quorumshift.usecases.routing import RoutingCheck
     from quorumshift.usecases.starting import Preflight
     from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.usecases.vote_locks import VoteLocks
@@ -216,7 +218,7 @@ class Wiring:
     def topic(self) -> SnsNotifier:
         from quorumshift.adapters.aws.sns import SnsNotifier
 
-        return SnsNotifier(self.client("sns"), self.settings.topic)
+        return SnsNotifier(self.client("sns"), self.settings.topic, self.settings.service)
 
     @cached_property
     def sent(self) -> SentMessages:
@@ -484,13 +486,28 @@ class Wiring:
         )
 
     @cached_property
-    def traffic_meter(self) -> TrafficMeter:
+    def _production_listener(self) -> ProductionListener:
         from quorumshift.adapters.aws.listeners import ProductionListener
-        from quorumshift.usecases.ending import TrafficMeter
 
         find = partial(self.blue_green.production_route, self.context)
-        route = ProductionListener(self.client("elbv2"), find)
-        return TrafficMeter(route, self.service, self.clock)
+        return ProductionListener(self.client("elbv2"), find)
+
+    @cached_property
+    def traffic_meter(self) -> TrafficMeter:
+        from quorumshift.usecases.ending import TrafficMeter
+
+        return TrafficMeter(self._production_listener, self.service, self.clock)
+
+    @cached_property
+    def routing_check(self) -> RoutingCheck:
+        from quorumshift.adapters.aws.ecs.service import describe
+        from quorumshift.usecases.routing import RoutingCheck
+
+        return RoutingCheck(
+            lambda: self._production_listener.read_routing(describe(*self.context.ecs_service)),
+            self.service,
+            self.deployments,
+        )
 
     @cached_property
     def bootstrapper(self) -> Bootstrapper | None:
@@ -541,6 +558,7 @@ class Wiring:
             replacer=self.replacer,
             sent=self.sent,
             alerter=self.alerter,
+            routing=self.routing_check,
             clock=self.clock,
             policy=self.policy,
             bootstrapper=self.bootstrapper,

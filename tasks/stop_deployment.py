@@ -6,16 +6,20 @@ from typing import Any
 
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.usecases.ending import confirm_no_rollback
 from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.stop``: ``{"wasRunning", "progress"}``, with the progress after the stop, and
-    ``"unstoppable"`` if the engine has refused it. ``PollRollback`` brings green's votes back to
-    blue. Raises ``CannotRollBack``."""
+    ``"unstoppable"`` if the engine has refused it, or ``"noRollback"`` if it started no rollback.
+    ``PollRollback`` brings green's votes back to blue. Raises ``CannotRollBack``."""
     state = DeployState.read(event)
     last = state.optional(DeploymentObservation, "observation")
     was_running, deployment = wiring().monitor.stop(state.deployment.id, last)
     refused = {"unstoppable": True} if deployment.unstoppable else {}
-    return {"wasRunning": was_running, "progress": deployment.progress.value, **refused}
+    result = {"wasRunning": was_running, "progress": deployment.progress.value, **refused}
+    if confirm_no_rollback(deployment, wiring().deployments, wiring().clock):
+        result["noRollback"] = True
+    return result

@@ -47,6 +47,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         - analysis_minutes(settings.checks),
     )
     frozen = why_frozen(settings.freezes, settings.freeze_time_zone, w.clock.now())
+    overrode_freeze = bool(frozen and request.override_freeze)
     if request.override_freeze or request.goes_back:
         frozen = ""
     if frozen and request.when_busy != SKIP:
@@ -73,6 +74,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         **({"skipped": skipped} if skipped else {}),
         **({"snapshot": True} if settings.snapshots and not request.skip_snapshot else {}),
         **({"preDeploy": True} if steps else {}),
+        **({"overrodeFreeze": True} if overrode_freeze else {}),
         "timing": {
             "pollSeconds": poll,
             "deadlineSeconds": deadline,

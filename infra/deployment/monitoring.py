@@ -278,7 +278,8 @@ class OperatingAlarms(Construct):
         unguarded = self._add(
             "Unguarded",
             names.unguarded,
-            "The cluster has lost its quorum, or quorumshift cannot protect it. "
+            "The cluster has lost its quorum, or quorumshift cannot protect it. With blue/green, "
+            "traffic may be going to the wrong tasks instead. "
             "Run `quorumshift status` and `quorumshift doctor` to find the cause. "
             "If this alarm has no data, the "
             f"{names.function(KEEP)} function is not running, so check its logs and the "
@@ -296,11 +297,13 @@ class OperatingAlarms(Construct):
         # Not BREACHING, which would fire in each new stack. An alarm begins without data, and acts
         # only when its state changes.
         unguarded.add_insufficient_data_action(actions.SnsAction(topic))
+        unguarded.add_ok_action(actions.SnsAction(topic))  # resolves the pager's incident
+        self._unguarded = unguarded
 
     def send_all_clears(self) -> None:
         """Have each alarm publish its return to OK too."""
         for alarm in self.node.children:
-            if isinstance(alarm, cloudwatch.Alarm):
+            if isinstance(alarm, cloudwatch.Alarm) and alarm is not self._unguarded:
                 alarm.add_ok_action(actions.SnsAction(self._topic))
 
     def _add(

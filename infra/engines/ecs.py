@@ -81,7 +81,7 @@ class Resources(BlueGreenResources):
             extra[CREATE_DEPLOYMENT] = ("elasticloadbalancing:DescribeRules",)
         if self.configuration.deployment.moved_from_codedeploy:
             # After a failed move the service may name no rule. Then the listener says who serves.
-            measuring = ("VerifyRollback", "NotifyFailed", WATCHDOG)
+            measuring = ("VerifyRollback", "NotifyFailed", WATCHDOG, "Keep")
             extra |= dict.fromkeys(measuring, ("elasticloadbalancing:DescribeListeners",))
         return extra
 

@@ -233,6 +233,7 @@ class _OptionalInRecord(TypedDict, total=False):
     nodeByNode: NodeProgress
     ignoredAlarms: list[str]
     ranPreDeploy: bool
+    overrodeFreeze: bool
     summary: str
 
 
@@ -260,6 +261,7 @@ class Record(_OptionalInRecord):
     ``ignoredAlarms``: the alarms that ``ignoreFiringAlarms`` or ``allowDegraded`` applied to.
     ``summary``: a heading that names the versions involved, for example after a rollback.
     ``ranPreDeploy``: present if a pre-deploy step has run, or may have.
+    ``overrodeFreeze``: present if the request overrode a freeze that was in effect.
     """
 
     execution: str
@@ -334,6 +336,9 @@ class _Held(TypedDict, total=False):
     hold: Hold | None
     pendingSettings: str
     risk: str
+    misrouted: Gap
+    trafficUnchecked: str
+    repair: str
     unlock: Unlock | None
     paused: str
     due: DuePlan | None
@@ -360,6 +365,9 @@ class Status(_Held):
     ``nodes``: the tasks and the members of the cluster.
     ``gaps``: why the quorum is not guarded.
     ``trouble``: why the cluster could not be observed, or empty.
+    ``misrouted``: only with blue/green: present if traffic isn't reaching the right tasks.
+    ``trafficUnchecked``: only with blue/green: why the listener couldn't be read, if it couldn't.
+    ``repair``: only with blue/green: the advice for a hung voter or a lost quorum, if any.
     ``hold``: only with rolling deployments: the one that is held.
     ``pendingSettings``: only if a stack update left task settings pending: how to apply them.
     ``risk``: only with rolling deployments: what the file or the percentages risk, or empty.

@@ -154,6 +154,12 @@ class GuardViews(Views):
     def _unlock(self) -> Unlock | None:
         return self._deployments.unlock_now()
 
+    def recommend_repair(self, seen: ClusterObservation) -> str:
+        return ""  # the guard's advice comes from `health`
+
+    def check_traffic(self, seen: ClusterObservation) -> tuple[Gap | None, str]:
+        return None, ""  # the guard doesn't manage a listener
+
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:

@@ -90,6 +90,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         handover = order.summary
         refusals += [_busy(order.busy)] if order.busy else order.refusals
         notes += order.waits
+        choice = replace(choice, warnings=(*choice.warnings, *order.warnings))
     found = Preview(
         before=live,
         after=after,

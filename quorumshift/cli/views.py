@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.degraded import is_degraded, suggest_override
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 from quorumshift.domain.data import to_json
-from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.report.wrapping import width
 
@@ -42,6 +42,7 @@ class Order:
     refusals: Sequence[str] = ()
     waits: Sequence[str] = ()
     busy: str = ""
+    warnings: Sequence[str] = ()
 
 
 class Views:
@@ -95,6 +96,32 @@ class Views:
     def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
         """The key ``gaps`` of ``status``, and ``next`` if the engine knows better what to do."""
         return {"gaps": to_json(gaps)}
+
+    def recommend_repair(self, seen: ClusterObservation) -> str:
+        """Return the advice for a lost quorum or a hung voter between deployments, if any."""
+        from quorumshift.domain.recovery.repair import recommend_repair
+
+        return recommend_repair(seen, self.service.dialect, self.service.policy)
+
+    def check_traffic(self, seen: ClusterObservation) -> tuple[Gap | None, str]:
+        """Return the routing problem between deployments, if any, or why it couldn't be checked."""
+        from quorumshift.adapters.aws.account import readable_errors
+
+        try:
+            with readable_errors(self.service.names):
+                return self.service.routing_check.find_problem(seen), ""
+        except ObservationFailed as error:
+            return None, f"traffic was not checked: {error}"
+
+    def diagnose(self, seen: ClusterObservation) -> dict[str, Any]:
+        """Return the optional keys of ``status`` that describe problems between deployments."""
+        problem, unchecked = self.check_traffic(seen)
+        found = {
+            "misrouted": to_json(problem),
+            "trafficUnchecked": unchecked,
+            "repair": self.recommend_repair(seen),
+        }
+        return {key: value for key, value in found.items() if value}
 
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
@@ -151,7 +178,23 @@ class Views:
         if prospect.plan.decision is PlanDecision.BLOCKED and not refusals:
             refusals.append(f"the vote handover is blocked: {prospect.plan.sentence}")
         summary = f"{goal_of(prospect)}; `quorumshift plan` shows each step"
-        return Order(summary if len(prospect.plan.path) > 1 else "", refusals, waits)
+        order = Order(summary if len(prospect.plan.path) > 1 else "", refusals, waits)
+        return self._add_advice(order, seen)
+
+    def _add_advice(self, order: Order, seen: ClusterObservation) -> Order:
+        """Add what helps, but never a refusal: this deployment may be the fix for an outage."""
+        problem, unchecked = self.check_traffic(seen)
+        refusals, notes, warnings = list(order.refusals), list(order.waits), list(order.warnings)
+        if problem:
+            warnings.append(f"{problem.cause}. Before you deploy, {problem.fix}")
+        if unchecked:
+            notes.append(unchecked)
+        repair = self.recommend_repair(seen)
+        if repair and refusals:
+            refusals[-1] += f" Next: {repair}"
+        elif repair and order.waits:
+            notes.append(repair)
+        return replace(order, refusals=refusals, waits=notes, warnings=warnings)
 
     def preview(
         self, found: Preview, request: Request, choice: Choice, *, file: Mapping[str, Any] | None

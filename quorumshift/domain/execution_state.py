@@ -174,6 +174,8 @@ class Stop:
     unstoppable: bool = False
     nothing_to_undo: bool = False
     """A rolling deployment has failed in the version that ran before."""
+    no_rollback: bool = False
+    """A blue/green deployment had already ended, and the engine started no rollback."""
 
 
 @dataclass(frozen=True, slots=True)

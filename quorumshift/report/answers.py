@@ -10,7 +10,7 @@ from typing import Any
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.data import from_json, table
 from quorumshift.domain.observing import NOT_GUARDED
-from quorumshift.domain.recovery.gaps import QUORUM_LOST
+from quorumshift.domain.recovery.gaps import QUORUM_LOST, RECOVER_ADVICE
 from quorumshift.domain.text import and_list, nodes_are
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.report.reading import is_declared
@@ -39,7 +39,7 @@ def answers(found: Status) -> dict[str, Any]:
 
 def command_in(advice: str) -> str | None:
     """The first command that a piece of advice names."""
-    found = re.search(r"`(quorumshift [^`]+)`", advice)
+    found = re.search(r"`((?:quorumshift|aws elbv2) [^`]+)`", advice)
     return found[1] if found else None
 
 
@@ -101,11 +101,15 @@ def _next(found: Status, quorum: bool | None) -> str:
     if found["cluster"] is None:
         return "run `quorumshift doctor`"
     if quorum is False:
-        return "do not stop any tasks; run `quorumshift recover`, which asks before making changes"
+        return RECOVER_ADVICE
+    if found.get("misrouted"):
+        return str(found["misrouted"]["fix"])
     if found.get("hold") and not execution:
         return str(found["hold"]["ways"])
     if deployment.get("waits"):
         return "run `quorumshift approve` or `quorumshift reject`"
+    if found.get("repair") and not found.get("gaps"):
+        return str(found["repair"])
     if execution:
         return advice_to_follow(found)
     if found.get("gaps"):

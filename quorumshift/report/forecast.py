@@ -559,18 +559,6 @@ def imagine_green(
     return replace(observation, nodes=(*observation.nodes, *new)), names
 
 
-def imagine_replacement(
-    seen: ClusterObservation, address: str, policy: Policy
-) -> ClusterObservation:
-    """Return the observation with the node at ``address`` leaving, and one more ready task."""
-    new = Node("a new task", Colour.BLUE, RaftRole.NON_MEMBER, "a new task", ready=True)
-    nodes = (replace(node, leaving=node.address == address) for node in seen.nodes)
-    wanted = seen.desired + 1
-    return replace(
-        seen, nodes=(*nodes, new), desired=wanted, wanted_voters=policy.wanted_voters(wanted)
-    )
-
-
 def is_safe(found: Plan, seen: ClusterObservation, objective: Objective) -> bool:
     """Whether there is a step to do, nothing left to do, or a wait that ends by itself: on a path
     that is known, or for tasks that ECS starts."""

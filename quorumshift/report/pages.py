@@ -45,10 +45,15 @@ _HEADS = {
 
 
 def verdict_as_text(
-    verdict: Verdict, busy: str = "", *, held: bool = False, names: Mapping[str, str] | None = None
+    verdict: Verdict,
+    busy: str = "",
+    *,
+    held: bool = False,
+    names: Mapping[str, str] | None = None,
+    repair: str = "",
 ) -> str:
     """The verdict on the Raft cluster. ``busy``: the deployment that is in progress or ``held``, or
-    empty. ``names``: of the nodes, by address."""
+    empty. ``names``: of the nodes, by address. ``repair``: what to do next."""
     names = names or {}
     lines = folded(f"{_HEADS[verdict.decision]}: ", named(verdict.sentence, names))
     lines += folded("  cluster    ", named(cluster_line(to_json(verdict.evidence)), names))
@@ -58,6 +63,8 @@ def verdict_as_text(
         lines += folded(
             "  deployment ", f"{busy} is in progress, so a new deployment would be rejected"
         )
+    elif repair:
+        lines += folded("  next       ", repair)
     return "\n".join(lines)
 
 
@@ -99,7 +106,12 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
 
 def _of_blue_green(found: Mapping[str, Any]) -> list[tuple[str, str]]:
     deployment = _deployment(found["deployment"], begun=found["execution"] is not None)
-    return [("users", found["serving"]["users"]), ("deployment", deployment)]
+    return [
+        ("users", found["serving"]["users"]),
+        ("misrouted", table(found, "misrouted").get("cause", "")),
+        ("note", found.get("trafficUnchecked", "")),
+        ("deployment", deployment),
+    ]
 
 
 def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:

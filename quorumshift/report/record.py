@@ -142,7 +142,9 @@ def _summary(document: Document, state: DeployState) -> str:
         return f"{heading}: {'' if is_done else 'unfinished rollback to '}{names.old}"
     went_on = ended == ExecutionResult.DEPLOYED or (state.stop and state.stop.unstoppable)
     went_on = went_on or table(state.data, "stop").get("progress") == "succeeded"
-    only_stops = state.stop and state.stop.nothing_to_undo and ended != ExecutionResult.ROLLED_BACK
+    no_rollback = state.stop and state.stop.no_rollback and not state.rollback.undo
+    only_stops = no_rollback or (state.stop and state.stop.nothing_to_undo)
+    only_stops = only_stops and ended != ExecutionResult.ROLLED_BACK
     if state.stop and not (was_replaced or went_on or only_stops):
         verbs = {ExecutionResult.ROLLED_BACK: heading, ExecutionResult.RUNNING: "Rolling back"}
         return names.rollback_title(verbs.get(ended, f"{heading} while rolling back"), state)
@@ -198,9 +200,7 @@ def next_command(execution: Execution, place: Position) -> Command:
         stop = f"quorumshift stop {execution.name}"
         return Command(stop, "roll back; Ctrl-C only stops watching")
     if result is ExecutionResult.DEPLOYED:
-        if not view.messages.has_something_to_undo(state):
-            return STATUS
-        return Command("quorumshift rollback", "roll back to the previous revision")
+        return STATUS
     return failure_of(execution, place).command
 
 
@@ -218,7 +218,7 @@ def facts(document: Document) -> dict[str, str]:
         "comment": request.get("description"),
         "stopped by": stop and stop.by,
         "reason": stop and stop.reason,
-        "freeze": override and f"overridden: {override}",
+        "freeze": document.get("overrodeFreeze") and override and f"overridden: {override}",
         "alarms": ignored and f"ignored: {ignored}",
         "replaces": document.get("replaces"),
         "from": short(revision.get("from")),
@@ -262,6 +262,7 @@ def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
         "next": next_command(execution, place).line,
         **({"ignoredAlarms": list(state.ignored_alarms)} if state.ignored_alarms else {}),
         **({"ranPreDeploy": True} if state.may_have_run_pre_deploy else {}),
+        **({"overrodeFreeze": True} if document.get("overrodeFreeze") else {}),
         **view.progress(execution, place),
     }
     summary = _summary(found, state)

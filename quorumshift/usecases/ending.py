@@ -18,7 +18,12 @@ from quorumshift.domain.deployment.progress import Deployment, Progress, StageSt
 from quorumshift.domain.deployment.serving import Serving, who_serves
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
 from quorumshift.domain.handover.locks import unneeded_locks
-from quorumshift.domain.recovery.rollback import left_behind, members_to_remove
+from quorumshift.domain.recovery.rollback import (
+    APPEARS,
+    lacks_rollback,
+    left_behind,
+    members_to_remove,
+)
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import AutoScaling, Builds, TaskDiscovery
@@ -79,6 +84,18 @@ def _sentence(text: str) -> str:
     return (
         f"{text[:1].upper()}{text[1:]}" if text.startswith(("no traffic ", "traffic is ")) else text
     )
+
+
+def confirm_no_rollback(deployment: Deployment, deployments: Deployments, clock: Clock) -> bool:
+    """Whether a deployment ended without a rollback, as after "Stop deployment" in CodeDeploy's
+    console. This waits as long as a rollback can take to be listed."""
+    deadline = clock.now() + APPEARS
+    while lacks_rollback(deployment):
+        if clock.now() >= deadline:
+            return True
+        clock.sleep(1)
+        deployment = deployments.describe(deployment.id)
+    return False
 
 
 T = TypeVar("T")

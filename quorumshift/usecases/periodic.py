@@ -19,6 +19,7 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import (
     Notification,
+    misrouted,
     not_guarded,
     quorum_lost,
     replacement_given_up,
@@ -36,6 +37,8 @@ from quorumshift.domain.recovery.periodic import (
     locks_to_release,
     needs_renewal,
 )
+from quorumshift.domain.recovery.rollback import APPEARS
+from quorumshift.domain.recovery.routing import MISROUTED
 from quorumshift.ports.deployments import Deployments, Evidence, Followers, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.ports.tasks import AutoScaling
@@ -45,6 +48,7 @@ from quorumshift.usecases.hooks import HookInvocation, answer
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
 from quorumshift.usecases.retries import RetryBudget, other_deployment
+from quorumshift.usecases.routing import RoutingCheck
 from quorumshift.usecases.vote_locks import VoteLocks
 
 _LONGEST_PAUSE = 30.0
@@ -63,7 +67,7 @@ class PeriodicResult:
     messages: tuple[str, ...] = field(default=(), metadata=stored_as("news"))
     """What to notify the operator of, a sentence each; nothing that was already sent today."""
     gaps: tuple[Gap, ...] = ()
-    """Why the quorum is not guarded."""
+    """Why the quorum is not guarded, or the traffic is misrouted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +88,7 @@ class PeriodicReconciler:
     replacer: NodeReplacer
     sent: SentMessages
     alerter: Alerter
+    routing: RoutingCheck
     clock: Clock
     policy: Policy
     bootstrapper: Bootstrapper | None = None
@@ -112,11 +117,14 @@ class PeriodicReconciler:
         why = self.bootstrapper and (missing or self.bootstrapper.report_loss(facts.cluster))
         # The bootstrap reports a cluster without members, and a handover a lost quorum.
         reported = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if why else (QUORUM_LOST,)
-        gaps = (gap for gap in result.gaps if gap.code not in reported)
+        gaps = (gap for gap in result.gaps if gap.code not in (*reported, MISROUTED))
         self.alerter.report_gaps(gaps, self.clock.now())
         handed_on = why or facts.moving or PeriodicAction.RECONCILE in result.actions
         if not handed_on and any(gap.code == QUORUM_LOST for gap in result.gaps):
             self.alerter.report_unreconciled(facts.cluster, "")
+        for gap in result.gaps:
+            if gap.code == MISROUTED:
+                self.alerter.report_misrouting(gap, facts.cluster)
         if why:
             return replace(result, failed=(*result.failed, f"bootstrap: {why}"))
         return self._maintain(result, facts)
@@ -202,18 +210,26 @@ class PeriodicReconciler:
             done.append(action.value)
             if text and self._is_new(f"{self._about(facts)}-{action.value}"):
                 messages.append(text)
+        try:
+            if not facts.under_way and (problem := self.routing.find_problem(facts.cluster)):
+                gaps.append(problem)
+        except Exception as error:  # noqa: BLE001 # the other gaps must still be reported
+            failed.append(f"traffic was not checked: {error}")
         return PeriodicResult(tuple(done), tuple(failed), tuple(messages), tuple(gaps))
 
     def _confirm(
         self, first: PeriodicResult, facts: PeriodicObservation
     ) -> tuple[PeriodicResult, PeriodicObservation]:
         """Observe again, repeat what has failed, and keep the gaps that last."""
-        self.clock.sleep(min(self.policy.stabilisation_seconds, _LONGEST_PAUSE))
+        codes = {gap.code for gap in first.gaps}
+        pause = min(self.policy.stabilisation_seconds, _LONGEST_PAUSE)
+        if MISROUTED in codes:  # a rollback may have started that isn't listed yet
+            pause = max(pause, APPEARS)
+        self.clock.sleep(pause)
         try:
             facts = self.observe()
         except Transient:
             return first, facts
-        codes = {gap.code for gap in first.gaps}
         again = [one for one in decide(facts, self.policy) if failure_code(one) in codes]
         second = self._act(again, facts)
         lasting = tuple(gap for gap in second.gaps if gap.code in codes)
@@ -324,6 +340,11 @@ class Alerter:
             return
         cause = f"lost-quorum-{fingerprint(seen, SAME_PROBLEM_SECONDS)}"
         self.notify_once(cause, quorum_lost(self.service, lost))
+
+    def report_misrouting(self, problem: Gap, cluster: ClusterObservation) -> None:
+        """Notify the operator once a day, and again if the nodes change, because the fix may."""
+        cause = f"{problem.code}-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}"
+        self.notify_once(cause, misrouted(self.service, problem.cause, problem.fix))
 
     def notify_once(self, cause: str, notice: Notification) -> None:
         """Send a message, unless one with this cause was sent."""

@@ -29,6 +29,7 @@ from tests.crash.recording import Invocation
 from tests.crash.rolling.world import KINDS, RollingWorld
 from tests.crash.world import World
 from tests.engines.rolling.terminal import Terminal, keyboard
+from tests.pages.operator_calls import OperatorCalls
 from tests.sample import ACCOUNT, SETTINGS
 
 SHARED, PER_NODE, PER_NODE_MANAGED = "rolling:double", "rolling:static", "rolling:each"
@@ -69,6 +70,8 @@ class Shell(Terminal):
 
         operations["lambda"]["invoke"] = invoke_any
         operations["codedeploy"]["get_deployment_config"] = lambda **_: {"deploymentConfigInfo": {}}
+        if world.settings.engine in BLUE_GREEN:
+            OperatorCalls(world).install()
 
     def paste(self, script: str, code: int = 0, **variables: str) -> None:
         """Run a script with these variables. Each of its commands must exit with ``code``."""
@@ -99,14 +102,18 @@ class Shell(Terminal):
         from awscli.clidriver import create_clidriver
 
         driver = create_clidriver()
+        driver.session.register("before-parameter-build", self._remember_request)
         driver.session.register("before-call", self._respond)
         return driver.main([*arguments, "--region", "us-east-1", "--no-sign-request"])
 
-    def _respond(self, model: Any, params: dict[str, Any], **_: Any) -> tuple[Any, Any]:
+    def _remember_request(self, params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
+        context["request"] = params
+
+    def _respond(self, model: Any, context: dict[str, Any], **_: Any) -> tuple[Any, Any]:
         """Give the AWS CLI's request to the simulation instead of sending it."""
         from botocore import xform_name
 
-        operation, request = xform_name(model.name), json.loads(params["body"])
+        operation, request = xform_name(model.name), context["request"]
         # The simulation assumes these values, but AWS doesn't.
         if operation == "update_task_protection":
             assert request["cluster"] == SETTINGS.cluster

@@ -12,12 +12,32 @@ from types import SimpleNamespace
 
 import pytest
 
+from quorumshift.cli.main import main
 from tests.crash.aws import ALARM
 from tests.crash.functions import Clock
 from tests.crash.rolling.ecs import SERVICES
 from tests.crash.service import LOST
 from tests.pages.blocks import ROOT
 from tests.pages.recipes import RECIPES, matching, recipes_in
+from tests.pages.scenarios import (
+    RECONCILE_SECONDS,
+    V2,
+    V3,
+    assert_settles_on,
+    deploy,
+    deploy_until_a_new_node_votes,
+    deploy_with_another_tool,
+    faults,
+    hang,
+    images,
+    locked,
+    recommended_command,
+    shell,
+    stop_without_rollback,
+    suspend_invariants,
+    tasks,
+    voters,
+)
 from tests.pages.shell import (
     BLUE_GREEN,
     GUARDED,
@@ -25,17 +45,14 @@ from tests.pages.shell import (
     PER_NODE_MANAGED,
     SHARED,
     TASKS,
-    open_shell,
 )
 from tests.sample import DEFINITION, REPOSITORY, SETTINGS
 from tests.sample import DIGEST as V1
 from tests.usecases.recovery import MemoryRestart
 
-V2, V3 = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"
+__all__ = ["faults", "shell"]
 EVERY_LAYOUT = (*GUARDED, *BLUE_GREEN)
 ROLLED_BACK = 3
-RECONCILE_SECONDS = 700
-"""Long enough for one run of the periodic reconciler."""
 
 NOT_RUN_HERE = {
     "quorumshift install": "needs CloudFormation; tests/rehearsal/test_rolling_commands.py runs it",
@@ -58,70 +75,6 @@ def recipe(pattern, layouts):
         return pytest.mark.extended(pytest.mark.parametrize("layout", layouts)(test))
 
     return decorate
-
-
-@pytest.fixture
-def faults():
-    return ""
-
-
-@pytest.fixture
-def shell(layout, faults, tmp_path):
-    with open_shell(layout, tmp_path, faults) as opened:
-        opened.world.aws.source.tags.update(v2=V2, v3=V3)
-        yield opened
-
-
-def tasks(shell):
-    return list(shell.world.service.tasks)
-
-
-def locked(shell):
-    return [task for task in tasks(shell) if task.locked(shell.world.hub.now)]
-
-
-def voters(shell):
-    addresses = {node.address for node in shell.world.cluster.voters() if node.up}
-    return [task for task in tasks(shell) if task.address in addresses]
-
-
-def images(shell):
-    return [shell.world.aws.source.resolve(task.set.revision) for task in voters(shell)]
-
-
-def assert_settles_on(shell, image):
-    shell.until_ended()
-    shell.wait(RECONCILE_SECONDS)
-    assert images(shell) == [image] * 3
-    assert locked(shell) == voters(shell) == tasks(shell)
-
-
-def deploy(shell, *tags):
-    for tag in tags:
-        shell.run(0, f"deploy --image {tag} --no-wait")
-        shell.until_ended()
-
-
-def deploy_until_a_new_node_votes(shell):
-    shell.run(0, "deploy --image v3 --yes --no-wait")
-    shell.until(lambda: V3 in images(shell))
-
-
-def deploy_with_another_tool(shell):
-    register = shell.world.aws.source.ecs["register_task_definition"]
-    registered = register(containerDefinitions=[{"image": f"{REPOSITORY}@{V2}"}])
-    shell.world.update_all(registered["taskDefinition"]["taskDefinitionArn"])
-
-
-def hang(shell, *hung):
-    for task in hung:
-        shell.world.cluster.at(task.address).up = False
-    shell.world.service.touch()
-
-
-def suspend_invariants(shell):
-    """For scenarios that deliberately unlock a voter or lose the quorum."""
-    shell.world.watcher.say = lambda *_: None
 
 
 def test_every_recipe_has_a_test():
@@ -442,9 +395,8 @@ def test_rollback_restores_a_specific_revision(shell, script):
 # Repair
 
 
-@recipe(r"quorumshift replace [\d.]+", GUARDED)
+@recipe(r"quorumshift replace [\d.]+", EVERY_LAYOUT)
 def test_replace_replaces_only_the_node_at_that_address(shell, script):
-    """The blue/green simulation can't add a task, so test_every_verb.py covers that mode."""
     before = tasks(shell)
     shell.paste(script)
     assert_settles_on(shell, V1)
@@ -472,6 +424,46 @@ def test_recover_rebuilds_the_cluster_from_the_survivor(shell, script, monkeypat
         world.service.end(task, LOST)
     shell.wait(300)
     assert not world.cluster.has_quorum()
+    assert recommended_command(shell) == script
     shell.paste(script)
     assert_settles_on(shell, V1)
     assert survivor in voters(shell)
+
+
+@recipe("aws ecs delete-task-set .*", ["codedeploy"])
+def test_deleting_the_leftover_task_set_completes_a_missing_rollback(shell, script):
+    deploy_until_a_new_node_votes(shell)
+    leftover = shell.world.engine.running().green
+    stop_without_rollback(shell)
+    shell.until_ended()
+    shell.paste(recommended_command(shell))
+    shell.paste(script, CLUSTER=SETTINGS.cluster, SERVICE=SETTINGS.service, TASK_SET=leftover.id)
+    assert_settles_on(shell, V1)
+    deploy(shell, "v2")
+    assert_settles_on(shell, V2)
+
+
+@recipe("aws ecs stop-task .*", BLUE_GREEN)
+def test_stopping_two_hung_voters_of_five_repairs_the_cluster(shell, script, capsys):
+    shell.world.service.scale(5)
+    shell.wait(RECONCILE_SECONDS)
+    hung = tasks(shell)[1:3]
+    hang(shell, *hung)
+    shell.wait(RECONCILE_SECONDS)
+    assert main(recommended_command(shell).split()[1:]) == 0
+    assert script in capsys.readouterr().out
+    for task in hung:
+        shell.paste(script, CLUSTER=SETTINGS.cluster, TASK_ID=task.arn)
+    shell.wait(RECONCILE_SECONDS)
+    assert images(shell) == [V1] * 5
+    assert locked(shell) == tasks(shell)
+
+
+@recipe(r"aws ecs update-service .*\n *--network-configuration .*", ["ecs"])
+def test_a_network_change_hands_the_votes_to_new_tasks(shell, script):
+    before = tasks(shell)
+    network = {"SUBNETS": "subnet-1,subnet-2", "SECURITY_GROUPS": "sg-1"}
+    shell.paste(script, CLUSTER=SETTINGS.cluster, SERVICE=SETTINGS.service, **network)
+    shell.until(lambda: not shell.world.engine.running())
+    assert_settles_on(shell, V1)
+    assert set(before).isdisjoint(tasks(shell))

@@ -22,6 +22,7 @@ from quorumshift.domain.handover.memory import Iteration, IterationDecision
 from quorumshift.domain.handover.path import Situation, present_row
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
+from quorumshift.domain.recovery.repair import imagine_replacement
 from quorumshift.function_specs import END_THE_LEADER
 from quorumshift.registry import server_kind
 from quorumshift.report.forecast import (
@@ -32,7 +33,6 @@ from quorumshift.report.forecast import (
     caught_up,
     changes,
     forecast,
-    imagine_replacement,
     preview_handover,
     reached,
 )

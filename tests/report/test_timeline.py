@@ -121,7 +121,9 @@ def test_no_name_of_a_fact_runs_into_its_text() -> None:
     """``in a freeze`` did."""
     request = {"overrideFreeze": "a fix", "description": "why"}
     found = record(
-        Execution("arn:e", "e", "RUNNING", 0.0, None, request, "", ""), Position("", {}), 1.0
+        Execution("arn:e", "e", "RUNNING", 0.0, None, request, "", ""),
+        Position("", {"overrodeFreeze": True}),
+        1.0,
     )
     assert "  freeze     overridden: a fix" in as_text(found).splitlines()
     assert all(len(name) < 11 for name in facts(found))

@@ -4,17 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from types import SimpleNamespace
 
 import pytest
 
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import DeploymentStage, Progress, StageStatus
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStage,
+    Progress,
+    StageStatus,
+)
 from quorumshift.domain.deployment.serving import ForwardedGroup
 from quorumshift.domain.errors import ChangeRefused, TrafficAstray, Transient
 from quorumshift.ports.tasks import Roster
-from quorumshift.usecases.ending import PATIENCE_SECONDS, Finalizer, TrafficMeter
+from quorumshift.usecases.ending import (
+    PATIENCE_SECONDS,
+    Finalizer,
+    TrafficMeter,
+    confirm_no_rollback,
+)
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.usecases.service import DEPLOYMENT, MemoryService
@@ -284,6 +295,19 @@ class Balanced:
 
     def revisions(self) -> Mapping[str, str]:
         return {"g1": f"{ARN}9"}
+
+
+@pytest.mark.parametrize(("listed_after", "is_missing"), [(0, False), (8, False), (1e9, True)])
+def test_a_rollback_that_is_listed_late_is_not_reported_missing(listed_after, is_missing):
+    clock = Balanced(0)
+
+    def describe(name):
+        stages = (DeploymentStage("BeforeInstall", StageStatus.DONE, ""),)
+        undo = "d-2" if clock.time >= listed_after else None
+        return Deployment(name, Progress.STOPPED, stages=stages, undone_by=undo)
+
+    deployments = SimpleNamespace(describe=describe)
+    assert confirm_no_rollback(describe("d-1"), deployments, clock) is is_missing
 
 
 def test_targets_that_become_healthy_are_waited_for() -> None:

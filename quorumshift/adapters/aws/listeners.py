@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from quorumshift.adapters.aws.client import every
-from quorumshift.domain.deployment.serving import ForwardedGroup
+from quorumshift.domain.deployment.serving import ForwardedGroup, Routing
 from quorumshift.domain.errors import MissingResource
 
 
@@ -22,23 +22,38 @@ class _Listeners:
 
     def _actions(self, arn: str) -> list[dict[str, Any]]:
         """What a listener does by default, or what a rule does. Raises ``MissingResource``."""
+        return self._describe(arn)[1]
+
+    def _describe(self, arn: str) -> tuple[str, list[dict[str, Any]]]:
+        """Return the ARN through which the actions can be modified, and the actions."""
         if ":listener-rule/" in arn:
             rules = self._elbv2.describe_rules(RuleArns=[arn])["Rules"]
             actions = [rule["Actions"] for rule in rules]
+            if rules and rules[0].get("IsDefault"):  # ModifyRule rejects a default rule
+                arn = arn.replace(":listener-rule/", ":listener/").rpartition("/")[0]
         else:
             listeners = self._elbv2.describe_listeners(ListenerArns=[arn])["Listeners"]
             actions = [listener["DefaultActions"] for listener in listeners]
         if not actions:
             raise MissingResource(f"{arn} was not found; deploy the stack again")
-        return list(actions[0])
+        return arn, list(actions[0])
 
     def _healthy(self, group: str) -> tuple[str, ...]:
         """Addresses of the healthy targets of a group (ARN)."""
-        found = self._elbv2.describe_target_health(TargetGroupArn=group)
-        return tuple(
-            str(one["Target"]["Id"])
-            for one in found["TargetHealthDescriptions"]
-            if one["TargetHealth"]["State"] == "healthy"
+        return self._read_group(group, 0).healthy
+
+    def _read_group(self, arn: str, weight: int) -> ForwardedGroup:
+        targets = self._elbv2.describe_target_health(TargetGroupArn=arn)["TargetHealthDescriptions"]
+
+        def select(*states: str) -> tuple[str, ...]:
+            return tuple(
+                str(one["Target"]["Id"])
+                for one in targets
+                if one["TargetHealth"]["State"] in states
+            )
+
+        return ForwardedGroup(
+            group_name(arn), weight, select("healthy"), select("initial", "unused")
         )
 
 
@@ -104,10 +119,24 @@ class ProductionListener(_Listeners):
 
     def leads_to(self) -> tuple[ForwardedGroup, ...]:
         """The target groups that the listener sends requests to. Raises ``MissingResource``."""
-        return tuple(
-            ForwardedGroup(group_name(arn), weight, self._healthy(arn))
-            for arn, weight in weights(self._actions(self._listener())).items()
-        )
+        return tuple(self.read_routing({}).groups.values())
+
+    def read_routing(self, service: Mapping[str, Any]) -> Routing:
+        """Read the listener. ``service`` comes from DescribeServices, and supplies any target group
+        that was removed from the listener. Raises ``MissingResource``."""
+        arn, actions = self._describe(self._listener())
+        shares = dict.fromkeys(_list_target_groups(service), 0) | weights(actions)
+        groups = {group: self._read_group(group, weight) for group, weight in shares.items()}
+        return Routing(arn, tuple(actions), groups)
+
+
+def _list_target_groups(service: Mapping[str, Any]) -> list[str]:
+    arns = []
+    for owner in (service, *(service.get("taskSets") or ())):
+        for balancer in owner.get("loadBalancers") or ():
+            advanced = balancer.get("advancedConfiguration") or {}
+            arns += [balancer.get("targetGroupArn"), advanced.get("alternateTargetGroupArn")]
+    return [arn for arn in arns if arn]
 
 
 def group_name(arn: str) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.domain.messages.notice import Notification, subject_line
+from quorumshift.domain.messages.severity import message_attributes
 
 _LONGEST_MESSAGE = 60_000
 """Characters. SNS takes 256 KiB, but nobody reads that much."""
@@ -14,13 +15,16 @@ _LONGEST_MESSAGE = 60_000
 class SnsNotifier:
     """Implements ``ports.Notifier`` and ``ports.Topic``."""
 
-    def __init__(self, sns: Any, topic: str) -> None:
+    def __init__(self, sns: Any, topic: str, service: str = "") -> None:
+        """``service``: the name that :meth:`notify` puts in the message attributes."""
+        self._service = service
         self._sns = sns
         self._topic = topic
 
     def notify(self, notification: Notification) -> None:
-        """Send a notification without message attributes."""
-        self.publish(notification.subject, notification.message)
+        """Send a blue/green notification, with the attributes that subscribers filter on."""
+        attributes = message_attributes(self._service, notification.event)
+        self.publish(notification.subject, notification.message, attributes)
 
     def publish(
         self, subject: str, message: str, attributes: Mapping[str, str] | None = None

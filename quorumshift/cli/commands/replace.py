@@ -281,33 +281,11 @@ def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
 
 def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
     """Why the node cannot be replaced now; empty: it can."""
-    from quorumshift.domain.cluster.observation import Colour
-    from quorumshift.domain.handover.goal import goal_for
-    from quorumshift.domain.handover.planner import plan
-    from quorumshift.domain.handover.steps import PlanDecision
-    from quorumshift.report.forecast import imagine_replacement
+    from quorumshift.domain.recovery.repair import why_not_replaceable
 
-    seen, policy = look.cluster, cluster.policy
     if look.busy:
         return f"deployment {look.busy} is in progress and will replace every node"
-    if node.task is None:
-        return (
-            f"{node.address} has no running task, so it will be removed from the member list "
-            "automatically"
-        )
-    if node.colour is not Colour.BLUE:
-        return f"{node.address} is not one of the tasks that serve production traffic"
-    if not policy.reconcile:
-        return "the new task would not become a voter, because [raft] reconcile = false"
-    if other := seen.replacement:
-        return (
-            f"task {other.task} is already being replaced. Wait for it with "
-            f"`quorumshift {COMMAND} {other.task}`, then try again"
-        )
-    later = imagine_replacement(seen, node.address, policy)
-    found = plan(later, goal_for(later, Colour.BLUE), cluster.dialect, policy)
-    stands = found.decision is PlanDecision.STEP or len(found.path) > 1
-    return "" if stands or node.raft_id is None else found.sentence
+    return why_not_replaceable(look.cluster, node, cluster.dialect, cluster.policy)
 
 
 def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:

@@ -183,6 +183,8 @@ def look_at_cluster(
         **service.views.health(seen, gaps),
         "trouble": "",
     }
+    if not (deployment or look.busy):
+        found |= service.views.diagnose(seen)
     return found, nodes, look.busy
 
 
@@ -228,7 +230,12 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
     document = {**to_json(verdict), "busy": busy}
     held = bool(busy and service.views.hold())
     names = _names(service, polls[-1].cluster) if options.output == "text" else {}
-    put(options.output, document, lambda: verdict_as_text(verdict, busy, held=held, names=names))
+    repair = service.views.recommend_repair(polls[-1].cluster)
+    put(
+        options.output,
+        document,
+        lambda: verdict_as_text(verdict, busy, held=held, names=names, repair=repair),
+    )
     return ExitCode.OK if verdict.decision is Decision.PROCEED else ExitCode.REFUSED
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,11 +18,27 @@ class ForwardedGroup:
     ``group``: its name.
     ``weight``: its share of the traffic.
     ``healthy``: the addresses of its healthy targets.
+    ``unchecked``: the addresses of the targets that have no health check result, because they're
+    new or no listener uses the group.
     """
 
     group: str
     weight: int
     healthy: tuple[str, ...]
+    unchecked: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Routing:
+    """The production listener or listener rule.
+
+    ``actions``: its actions, as AWS describes them.
+    ``groups``: its target groups and the service's, by ARN.
+    """
+
+    arn: str
+    actions: tuple[Mapping[str, Any], ...]
+    groups: Mapping[str, ForwardedGroup]
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 
 class Event(StrEnum):
-    """The ``event`` attribute of a guard's SNS message. Subscribers filter on these values, so they
+    """The ``event`` attribute of an SNS message. Subscribers filter on these values, so they
     never change. docs/reference/monitoring.md describes each one."""
 
     OUTAGE = "outage"
@@ -32,6 +32,9 @@ class Event(StrEnum):
     SUPERSEDED = "superseded"
     DEPLOYED = "deployed"
     OTHER = "other"
+    # Only blue/green sends these.
+    MISROUTED = "misrouted"
+    UNFINISHED = "unfinished"
 
 
 @dataclass(frozen=True, slots=True)

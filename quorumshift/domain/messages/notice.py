@@ -201,7 +201,8 @@ def unreconciled(service: Sender, reason: str) -> Notification:
         "it recovers, its fault tolerance may be reduced and deployments may be rejected."
     )
     headline = Headline(Event.UNHEALTHY, "the Raft cluster is not healthy")
-    return compose(service, headline, _about(), text, (PLAN, STATUS))
+    commands = (PLAN, STATUS) if isinstance(service, GuardSender) else (STATUS, PLAN)
+    return compose(service, headline, _about(), text, commands)
 
 
 def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) -> Notification:
@@ -273,6 +274,16 @@ def not_guarded(service: Sender, gaps: Iterable[str]) -> Notification:
     """Report that quorumshift cannot protect the quorum. ``gaps``: each cause with its remedy."""
     text = "\n\n".join(gaps)
     headline = Headline(Event.NOT_GUARDED, "the quorum is not guarded")
+    return compose(service, headline, _about(), text, (STATUS, DOCTOR))
+
+
+def misrouted(service: Sender, cause: str, fix: str) -> Notification:
+    """Report that production traffic doesn't reach the tasks that should serve it."""
+    text = (
+        f"{cause}.\n\nNext: {fix}.\n\nIf anyone has deployed since this message was sent, follow "
+        "`quorumshift status` instead, because the target groups swap roles."
+    )
+    headline = Headline(Event.MISROUTED, "traffic is not reaching the right tasks")
     return compose(service, headline, _about(), text, (STATUS, DOCTOR))
 
 

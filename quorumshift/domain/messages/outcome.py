@@ -26,7 +26,7 @@ from quorumshift.domain.messages.failure import (
     Failure,
     first_command,
 )
-from quorumshift.domain.messages.guard import Sender
+from quorumshift.domain.messages.guard import GuardSender, Sender
 from quorumshift.domain.messages.headlines import Event, Headline
 from quorumshift.domain.messages.notice import (
     CHECK_BY_HAND,
@@ -158,8 +158,8 @@ class Messages:
 
     @staticmethod
     def has_something_to_undo(state: DeployState) -> bool:
-        """Whether ``rollback`` is worth advising after this deployment has succeeded."""
-        return True
+        """Whether ``rollback`` is listed in the notification of this deployment's success."""
+        return False
 
     def rolling_back(self, state: DeployState, policy: Policy) -> Notification:
         """Report that the rollback begins, or why there is none. Advice comes with the outcome."""
@@ -177,9 +177,10 @@ class Messages:
         commands = (for_execution(state, "watch", TIMELINE), VERIFY)
         return self._outcome(headline, state, replace(failure, state=now), commands)
 
-    def failed(self, state: DeployState, now: str, touched: bool) -> Outcome:
+    def failed(self, state: DeployState, now: str, touched: bool, fix: str = "") -> Outcome:
         """Report an execution that could not continue. ``now``: the state of the service.
-        ``touched``: whether a deployment had been started."""
+        ``touched``: whether a deployment had been started. ``fix``: what to do first, as a
+        clause."""
         failure = caught(state.error or CaughtError())
         cause, advice = self._with_earlier_cause(failure, state), failure.advice
         if failure.code == "DeploymentActive" and state.room and state.room.decision == "free":
@@ -196,8 +197,12 @@ class Messages:
                 now = now.replace("Nothing was touched", "Nothing was deployed")
                 now += f", but {PRE_DEPLOY_REMAINS}"
             commands = (for_execution(state, "watch", TIMELINE), VERIFY)
+        if fix:
+            advice = f"{fix[0].upper()}{fix[1:]}. {advice}".rstrip()
+        # A guard pages through its own alerts if the failure has harmed the cluster.
+        needs_operator = touched and not isinstance(self.service, GuardSender)
         return self._outcome(
-            Headline(Event.FAILED, "failed"),
+            Headline(Event.UNFINISHED if needs_operator else Event.FAILED, "failed"),
             state,
             Failure(failure.code, cause, now, advice),
             commands,
@@ -221,6 +226,12 @@ class Messages:
             return Headline(Event.OTHER, "cannot be stopped"), (
                 f"The old tasks are already stopping, so deployment {deployment} continues. To "
                 "undo it afterwards, run `quorumshift rollback`"
+            )
+        if state.stop and state.stop.no_rollback:
+            return Headline(Event.OTHER, "ended without a rollback"), (
+                f"Deployment {deployment} has ended, but no rollback has started, so the new tasks "
+                "keep any traffic that they had. Do not stop them, because they may be voters. "
+                "Run `quorumshift status` for the command that moves the traffic back"
             )
         stopped = state.stop and state.stop.was_running
         how = "is being stopped and" if stopped else "has ended, and is being"

@@ -39,7 +39,11 @@ def as_slack(subject: str, message: str) -> dict[str, Any]:
     texts = [f"*{title}*", *(text for each in paragraphs for text in _texts(each.strip("\n")))]
     if len(texts) > MOST_BLOCKS:
         texts = [*texts[: MOST_BLOCKS - 1], _CUT]
-    blocks = [{"type": "section", "text": {"type": "mrkdwn", "text": text}} for text in texts]
+    # Without verbatim, Slack turns an "@channel" in a description into a mention.
+    blocks = [
+        {"type": "section", "text": {"type": "mrkdwn", "text": text, "verbatim": True}}
+        for text in texts
+    ]
     return {"text": title, "blocks": blocks}
 
 

@@ -21,6 +21,9 @@ METRIC = "GuardGaps"
 """How many gaps a run of the periodic reconciler has left."""
 QUORUM_LOST = "quorum-lost"
 MEMBERSHIP_UNKNOWN = "membership-unknown"
+RECOVER_ADVICE = (
+    "do not stop any tasks; run `quorumshift recover`, which asks before making changes"
+)
 
 
 @dataclass(frozen=True, slots=True)

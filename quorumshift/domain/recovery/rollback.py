@@ -136,6 +136,13 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
     return _after_the_stop(seen)
 
 
+def lacks_rollback(deployment: Deployment) -> bool:
+    """Whether a deployment started tasks and then ended, with nothing to undo or replace it."""
+    has_ended = deployment.progress in (Progress.FAILED, Progress.STOPPED)
+    has_tasks = deployment.stage("BeforeInstall") is StageStatus.DONE
+    return has_ended and has_tasks and not (deployment.undone_by or deployment.replaced_by)
+
+
 def members_to_remove(cluster: ClusterObservation) -> tuple[str, ...]:
     """Addresses of the members that are not blue's. Learners are among them only if the leader can
     remove them. Otherwise nothing can be done, and the loss of a learner costs no quorum."""

@@ -66,6 +66,28 @@ def test_where_users_are_led_is_read_with_weights_and_healthy_targets() -> None:
         ours.leads_to()
 
 
+@pytest.mark.parametrize(
+    ("is_default", "modifiable"),
+    [(False, "arn:listener-rule/app/a/1/2/3"), (True, "arn:listener/app/a/1/2")],
+)
+def test_a_default_rule_is_modified_through_its_listener(is_default, modifiable):
+    api = Api("elbv2", describe_rules={"Rules": [{"IsDefault": is_default, "Actions": []}]})
+    rule = ProductionListener(Client(lambda: api), lambda: "arn:listener-rule/app/a/1/2/3")
+    assert rule.read_routing({}).arn == modifiable
+
+
+def test_a_target_group_that_no_listener_uses_is_found_through_the_service():
+    target = {"Target": {"Id": "10.0.0.1"}, "TargetHealth": {"State": "unused"}}
+    api = Api(
+        "elbv2",
+        describe_listeners={"Listeners": [{"DefaultActions": []}]},
+        describe_target_health={"TargetHealthDescriptions": [target]},
+    )
+    service = {"taskSets": [{"loadBalancers": [{"targetGroupArn": "targetgroup/green/1"}]}]}
+    routing = ProductionListener(Client(lambda: api), lambda: "arn").read_routing(service)
+    assert list(routing.groups.values()) == [ForwardedGroup("green", 0, (), ("10.0.0.1",))]
+
+
 def test_the_test_route_is_read_from_the_listener() -> None:
     ours = route([listener(8080, one=100), listener(9090, one=0, two=1)])
     assert ours.healthy_targets() == {"10.0.0.4"}

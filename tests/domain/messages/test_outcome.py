@@ -193,7 +193,7 @@ def test_after_a_deployment_that_cannot_be_undone_nobody_is_told_to_go_back() ->
     assert "It cannot be rolled back: sample:11 may be unable to read the data." in said
     assert "quorumshift rollback" not in said
     assert "After that, it cannot be rolled back." in SAYS.started(one_way).message
-    assert "quorumshift rollback" in SAYS.deployed(state()).message
+    assert "quorumshift rollback" not in SAYS.deployed(state()).message
 
 
 def test_no_deployment_can_come_before_its_snapshot_is_saved() -> None:

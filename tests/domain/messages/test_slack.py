@@ -19,6 +19,7 @@ def texts(subject: str, message: str) -> list[str]:
     assert 1 <= len(blocks) <= MOST_BLOCKS
     assert {block["type"] for block in blocks} == {"section"}
     assert {block["text"]["type"] for block in blocks} == {"mrkdwn"}
+    assert {block["text"]["verbatim"] for block in blocks} == {True}
     return [block["text"]["text"] for block in blocks]
 
 

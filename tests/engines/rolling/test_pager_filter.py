@@ -70,6 +70,15 @@ def test_the_filters_pass_only_what_is_urgent_and_its_all_clear(client, store):
     assert alarms() == ["ALARM: node-unguarded", "OK: node-unguarded"]
 
 
+def test_the_same_filter_passes_only_urgent_blue_green_notifications(client):
+    sns = client("sns")
+    topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
+    pages = subscribed(client, topic, filters()[0])
+    for event in ("", *Event):
+        SnsNotifier(sns, topic, "node").notify(Notification(event or "old", "Text.", event))
+    assert pages() == ["outage", "unhealthy", "not-guarded", "misrouted", "unfinished"]
+
+
 def test_the_documented_test_page_passes_the_pager_filter(client):
     sns = client("sns")
     topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]

@@ -90,7 +90,7 @@ def test_after_a_move_that_failed_the_listener_may_be_read(by_ecs: Template) -> 
             in template.granted(template.target(function["Role"]))
         }
 
-    measuring = map(NAMES.function, ("VerifyRollback", "NotifyFailed", "Watchdog"))
+    measuring = map(NAMES.function, ("VerifyRollback", "NotifyFailed", "Watchdog", "Keep"))
     assert readers(Template(merged(synthesized(ETCD, MOVED)))) == set(measuring)
     assert readers(by_ecs) == set()
 

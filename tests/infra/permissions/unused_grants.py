@@ -220,6 +220,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "sqs:SendMessage": _LETTERS,
     },
     "Keep": {
+        **dict.fromkeys(_MEASURES, "the traffic check; tests/pages/test_misrouting.py runs it"),
         "ecs:DescribeContainerInstances": _INSTANCES,
         **_LOCKS,
         **_RESTORES,

@@ -1,0 +1,19 @@
+"""Chooses the SNS message attributes of a blue/green notification.
+
+They have the same names and values as a guard's, so that one pager filter works for both modes.
+"""
+
+from __future__ import annotations
+
+from quorumshift.domain.messages.headlines import Event
+
+_CRITICAL = (Event.OUTAGE, Event.UNHEALTHY, Event.NOT_GUARDED, Event.MISROUTED, Event.UNFINISHED)
+_INFO = (Event.STARTED, Event.SUPERSEDED, Event.DEPLOYED)
+
+
+def message_attributes(service: str, event: str) -> dict[str, str]:
+    """Return the attributes. ``event`` is empty if release 0.5.0 or earlier stored the message."""
+    attributes = {"event": str(event or Event.OTHER), "guard": service}
+    if event in _CRITICAL:
+        return {**attributes, "severity": "critical", "state": "open"}
+    return {**attributes, "severity": "info" if event in _INFO else "warning"}

@@ -1,0 +1,68 @@
+"""Chooses the command that repairs a blue/green cluster between deployments."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorumshift.domain.cluster.health import health_of
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
+from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.steps import PlanDecision
+from quorumshift.domain.recovery.gaps import RECOVER_ADVICE
+
+
+def recommend_repair(seen: ClusterObservation, dialect: Capabilities, policy: Policy) -> str:
+    """Return the advice for a lost quorum or a hung voter, or nothing if no command would help."""
+    if find_lost_quorum(seen):
+        return RECOVER_ADVICE
+    if seen.membership_unknown or health_of(seen, policy).leader is None:
+        return ""
+    hung = [node for node in seen.voters if node.task and not (node.report or node.other_cluster)]
+    if len(hung) > 1:  # `replace` would time out, because no task can join while another one hangs
+        return (
+            "several voters are unresponsive, so follow the steps in "
+            "`quorumshift manual blue-green/operations#a-node-is-hung`"
+        )
+    if not hung or why_not_replaceable(seen, hung[0], dialect, policy):
+        return ""
+    address = hung[0].address
+    return f"if {address} stays unresponsive, run `quorumshift replace {address}`"
+
+
+def why_not_replaceable(
+    seen: ClusterObservation, node: Node, dialect: Capabilities, policy: Policy
+) -> str:
+    """Return why ``quorumshift replace`` refuses this node, or nothing if it doesn't."""
+    if node.task is None:
+        return (
+            f"{node.address} has no running task, so it will be removed from the member list "
+            "automatically"
+        )
+    if node.colour is not Colour.BLUE:
+        return f"{node.address} is not one of the tasks that serve production traffic"
+    if not policy.reconcile:
+        return "the new task would not become a voter, because [raft] reconcile = false"
+    if other := seen.replacement:
+        return (
+            f"task {other.task} is already being replaced. Wait for it with "
+            f"`quorumshift replace {other.task}`, then try again"
+        )
+    later = imagine_replacement(seen, node.address, policy)
+    found = plan(later, goal_for(later, Colour.BLUE), dialect, policy)
+    stands = found.decision is PlanDecision.STEP or len(found.path) > 1
+    return "" if stands or node.raft_id is None else found.sentence
+
+
+def imagine_replacement(
+    seen: ClusterObservation, address: str, policy: Policy
+) -> ClusterObservation:
+    """Return the observation with the node at ``address`` leaving, and one more ready task."""
+    new = Node("a new task", Colour.BLUE, RaftRole.NON_MEMBER, "a new task", ready=True)
+    nodes = (replace(node, leaving=node.address == address) for node in seen.nodes)
+    wanted = seen.desired + 1
+    return replace(
+        seen, nodes=(*nodes, new), desired=wanted, wanted_voters=policy.wanted_voters(wanted)
+    )

@@ -1,0 +1,91 @@
+"""Detects production traffic that goes to the wrong tasks, and builds the command that fixes it.
+
+The command only changes the listener. It doesn't stop a task or release a lock, so it can't cost
+the quorum, even if the votes move before someone runs it.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Mapping
+from typing import Any
+
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.deployment.serving import Routing, who_serves
+from quorumshift.domain.recovery.gaps import Gap
+
+MISROUTED = "misrouted"
+_FINAL_ACTIONS = ("forward", "redirect", "fixed-response")
+_CHECK_TARGETS = "run `quorumshift doctor` to see why the load balancer has no healthy targets"
+
+
+def find_misrouting(
+    routing: Routing, cluster: ClusterObservation, revisions: Mapping[str, str]
+) -> Gap | None:
+    """Report traffic that doesn't reach the right tasks. Call it only between deployments, when
+    the blue tasks are the service's primary ones. ``revisions`` maps addresses to revisions."""
+    ready = {node.address for node in cluster.nodes if node.ready}
+    primary = {node.address for node in cluster.nodes if node.colour is Colour.BLUE} & ready
+    voters = {node.address for node in cluster.voters} & ready
+    targets = {arn: {*group.healthy, *group.unchecked} for arn, group in routing.groups.items()}
+    used = [arn for arn, group in routing.groups.items() if group.weight]
+
+    # Requests that succeed are only moved to primary tasks that vote. Once those tasks have lost
+    # all their votes, they may be unable to read the data.
+    choices = [primary & voters]
+    is_failing = not used or not all(targets[arn] & ready for arn in used)
+    if is_failing:
+        choices += [voters, primary]
+    matching = (arn for tasks in choices for arn in (*used, *targets) if targets[arn] & tasks)
+    destination = next(matching, None)
+    if used == [destination]:
+        return None
+    serving = who_serves(tuple(routing.groups.values()), revisions).sentence
+    if destination is None:
+        # Without a ready voter, the service is still starting or has lost its quorum.
+        if not (is_failing and voters):
+            return None
+        return Gap(MISROUTED, f"The cluster is running, but {serving}", _CHECK_TARGETS)
+    name = routing.groups[destination].group
+    return Gap(
+        MISROUTED,
+        f"All production traffic should go to target group {name}, but {serving}",
+        f"send the traffic to {name} by running `{build_command(routing, destination)}`",
+    )
+
+
+def build_command(routing: Routing, destination: str) -> str:
+    """Return the AWS CLI command that sends all traffic to the target group with this ARN."""
+    actions = [_reuse_secret(one) for one in routing.actions if one["Type"] not in _FINAL_ACTIONS]
+    actions.append(_build_forward_action(routing, destination))
+    if ":listener-rule/" in routing.arn:
+        words = ["modify-rule", "--rule-arn", routing.arn, "--actions"]
+    else:
+        words = ["modify-listener", "--listener-arn", routing.arn, "--default-actions"]
+    document = json.dumps(actions, separators=(",", ":"))
+    return shlex.join(["aws", "elbv2", *words, document, "--region", destination.split(":")[3]])
+
+
+def _build_forward_action(routing: Routing, destination: str) -> dict[str, Any]:
+    old = next(action for action in routing.actions if action["Type"] in _FINAL_ACTIONS)
+    config = dict(old.get("ForwardConfig") or {})
+    if len(config.get("TargetGroups") or ()) < len(routing.groups):
+        # AWS requires group stickiness if one of several target groups is sticky itself.
+        config["TargetGroupStickinessConfig"] = {"Enabled": True, "DurationSeconds": 1}
+    # ECS can only deploy to a target group that's attached, so the idle one stays.
+    config["TargetGroups"] = [
+        {"TargetGroupArn": arn, "Weight": 100 if arn == destination else 0}
+        for arn in routing.groups
+    ]
+    order = {"Order": old["Order"]} if "Order" in old else {}
+    return {"Type": "forward", **order, "ForwardConfig": config}
+
+
+def _reuse_secret(action: Mapping[str, Any]) -> dict[str, Any]:
+    """Keep an OIDC action's client secret, which AWS requires but doesn't return."""
+    if "AuthenticateOidcConfig" not in action:
+        return dict(action)
+    config = {**action["AuthenticateOidcConfig"], "UseExistingClientSecret": True}
+    config.pop("ClientSecret", None)
+    return {**action, "AuthenticateOidcConfig": config}

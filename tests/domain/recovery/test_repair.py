@@ -1,0 +1,37 @@
+"""``replace`` is recommended only where it can work."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.recovery.repair import recommend_repair
+from quorumshift.registry import server_kind
+from tests.domain.handover.sketch import fleet
+
+
+def advise(*, reconcile=True, membership=Membership.CONFIRMED, **third_node):
+    seen = fleet(3, 0, locked="b1 b2 b3")
+    *others, third = seen.nodes
+    nodes = (*others, replace(third, report=None, **third_node))
+    seen = replace(seen, nodes=nodes, membership=membership)
+    return recommend_repair(seen, server_kind("etcd").capabilities(()), Policy(reconcile=reconcile))
+
+
+def test_replace_is_recommended_for_a_hung_voter():
+    assert "`quorumshift replace b3`" in advise()
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"reconcile": False},
+        {"membership": Membership.LOCAL},
+        {"task": None},
+        {"other_cluster": "is in another cluster"},
+    ],
+    ids=str,
+)
+def test_replace_is_not_recommended_if_it_would_not_help(change):
+    assert advise(**change) == ""

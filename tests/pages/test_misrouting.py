@@ -1,0 +1,119 @@
+"""Traffic that goes to the wrong tasks is reported, and the printed command fixes it."""
+
+import re
+
+import pytest
+
+from tests.crash.scripted import DENIED
+from tests.pages.scenarios import (
+    RECONCILE_SECONDS,
+    V2,
+    V3,
+    assert_settles_on,
+    deploy,
+    faults,
+    images,
+    locked,
+    pages,
+    recommended_command,
+    shell,
+    stop_without_rollback,
+    voters,
+)
+from tests.pages.shell import BLUE_GREEN
+from tests.sample import DIGEST as V1
+
+__all__ = ["faults", "shell"]
+pytestmark = pytest.mark.extended
+both_engines = pytest.mark.parametrize("layout", BLUE_GREEN)
+MOMENTS = {
+    "traffic-shift": lambda shell: shell.world.service.production.get("green") == 50,
+    "first-green-vote": lambda shell: V3 in images(shell),
+    "green-majority": lambda shell: images(shell).count(V3) > images(shell).count(V1),
+    "only-green-votes": lambda shell: V1 not in images(shell),
+}
+
+
+def reset_listener(shell, weights):
+    shell.world.deeds.is_misled = lambda _: True  # the other invariants still apply
+    shell.world.service.lead(weights)
+
+
+def assert_the_voters_serve(shell, image):
+    assert images(shell) == [image] * 3
+    assert shell.world.service.serving() == voters(shell)
+    assert locked(shell) == voters(shell)
+
+
+@both_engines
+@pytest.mark.parametrize(
+    "weights", [{"blue": 100, "green": 0}, {"blue": 1}, {"blue": 50, "green": 50}], ids=str
+)
+def test_a_reset_listener_pages_once_with_the_command_that_fixes_it(shell, weights):
+    deploy(shell, "v2")
+    reset_listener(shell, weights)
+    shell.wait(2 * RECONCILE_SECONDS)
+    ((event, text),) = pages(shell)
+    command = recommended_command(shell)
+    assert event == "misrouted"
+    assert f"`{command}`" in text
+    assert shell.json(0, "status")["nextCommand"] == command
+    assert command in shell.run(0, "deploy --image v3 --dry-run")
+    shell.paste(command)
+    assert shell.world.service.production == {"blue": 0, "green": 100}
+    assert_the_voters_serve(shell, V2)
+    assert recommended_command(shell) is None
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_a_console_stop_announces_no_rollback_and_pages_with_the_fix(shell, moment):
+    shell.run(0, "deploy --image v3 --no-wait")
+    shell.until(lambda: MOMENTS[moment](shell))
+    stop_without_rollback(shell)
+    shell.wait(450)
+    everything = " ".join(text for _, _, text in shell.world.aws.messages) + shell.run(1, "watch")
+    assert "ended without a rollback" in everything
+    assert not re.search("is being rolled back|[Rr]olling back", everything)
+    shell.paste(re.search("`(aws .*?)`", dict(pages(shell))["unfinished"])[1])
+    shell.wait(RECONCILE_SECONDS)
+    assert_the_voters_serve(shell, V1)
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_the_command_is_safe_while_the_quorum_depends_on_green(shell):
+    shell.run(0, "deploy --image v3 --no-wait")
+    shell.until(lambda: MOMENTS["green-majority"](shell))
+    stop_without_rollback(shell)
+    shell.paste(recommended_command(shell))
+    assert MOMENTS["green-majority"](shell)
+    shell.wait(RECONCILE_SECONDS)
+    assert_the_voters_serve(shell, V1)
+
+
+@both_engines
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_a_normal_shift_or_rollback_pages_nobody(shell, is_stopped):
+    world = shell.world
+    shell.run(0, "deploy --image v3 --no-wait")
+    shell.until(lambda: MOMENTS["traffic-shift"](shell))
+    if is_stopped:
+        world.engine.stop(world.engine.running())
+    while world.engine.running():
+        world.functions.send("Keep", {})
+        assert "aws elbv2" not in shell.run(0, "status")
+        shell.wait(5)
+    assert_settles_on(shell, V1 if is_stopped else V3)
+    assert pages(shell) == []
+
+
+@both_engines
+def test_an_unreadable_listener_blocks_nothing(shell):
+    def deny(**_):
+        raise DENIED
+
+    shell.world.aws.operations["elbv2"].update(describe_listeners=deny, describe_rules=deny)
+    assert "traffic was not checked" in shell.run(0, "status")
+    assert "traffic was not checked" in shell.run(0, "deploy --image v2 --dry-run")
+    shell.wait(3 * 3600)
+    assert_the_voters_serve(shell, V1)
