@@ -313,6 +313,15 @@ def test_deploy_builds_and_deploys_a_commit(shell, script):
     assert_settles_on(shell, build["exportedEnvironmentVariables"][0]["value"])
 
 
+@recipe("quorumshift deploy .* --allow-degraded", BLUE_GREEN)
+def test_a_hotfix_deploys_while_a_voter_is_down(shell, script):
+    hang(shell, tasks(shell)[2])
+    shell.wait(RECONCILE_SECONDS)
+    assert "--allow-degraded" in shell.run(4, "deploy --image v3")
+    shell.paste(script)
+    assert_settles_on(shell, V3)
+
+
 @recipe("quorumshift deploy .* --replace", EVERY_LAYOUT)
 def test_deploy_replaces_a_running_deployment(shell, script):
     deploy_until_a_new_node_votes(shell)
