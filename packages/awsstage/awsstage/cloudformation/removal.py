@@ -10,13 +10,17 @@ from typing import Any
 
 from awsstage.cloudformation import custom
 from awsstage.cloudformation.blame import blame
+from awsstage.cloudformation.kinds import RECORDED
 from awsstage.cloudformation.stack_events import add_event
+from awsstage.core.limits import POLL_SECONDS, Limit
 from awsstage.core.loud import NotStaged
 from awsstage.core.world import World
 
 Properties = dict[str, Any]
 Removal = Callable[[World, str, Properties], object]
 """Takes the physical id and the properties."""
+DRAIN_SECONDS = 60.0
+"""Real seconds for which a deletion waits for an ECS service's tasks to stop."""
 
 
 def remove(
@@ -45,7 +49,7 @@ def remove(
                     custom.delete(world, resources["AWS::StackId"], name, physical_id, given)
                 elif kind in _REMOVALS:
                     _REMOVALS[kind](world, physical_id, given)
-                elif kind not in _UNHEEDED:
+                elif kind not in _UNHEEDED and kind not in RECORDED:
                     raise NotStaged(f"its removal; see {__name__}")
         del resources._parsed_resources[name]
 
@@ -80,6 +84,41 @@ def _ingress(world: World, _: str, given: Properties) -> None:
     ec2.revoke_security_group_ingress(GroupId=given["GroupId"], IpPermissions=[rule])
 
 
+def _delete_service(world: World, arn: str, given: Properties) -> None:
+    """Delete an ECS service with its task sets, and wait until it is no longer DRAINING."""
+    ecs, cluster = world.client("ecs"), given.get("Cluster", "default")
+    service = ecs.delete_service(cluster=cluster, service=arn, force=True)["service"]
+    limit = Limit(DRAIN_SECONDS)
+    while service["status"] != "INACTIVE":
+        if limit.is_over() or world.stopping.wait(POLL_SECONDS):
+            raise TimeoutError(f"timed out with {service['runningCount']} tasks still running")
+        (service,) = ecs.describe_services(cluster=cluster, services=[arn])["services"]
+
+
+def _remove_capacity_providers(world: World, cluster: str, _: Properties) -> None:
+    world.client("ecs").put_cluster_capacity_providers(
+        cluster=cluster, capacityProviders=[], defaultCapacityProviderStrategy=[]
+    )
+
+
+def _delete_inline_policy(world: World, _: str, given: Properties) -> None:
+    for role in given["Roles"]:
+        world.client("iam").delete_role_policy(RoleName=role, PolicyName=given["PolicyName"])
+
+
+def _release_address(world: World, address: str, _: Properties) -> None:
+    ec2 = world.client("ec2")
+    (found,) = ec2.describe_addresses(PublicIps=[address])["Addresses"]
+    ec2.release_address(AllocationId=found["AllocationId"])
+
+
+def _by_properties(service: str, operation: str, *names: str) -> Removal:
+    """A call that takes these properties as its parameters."""
+    return lambda world, _, given: getattr(world.client(service), operation)(
+        **{name: given[name] for name in names}
+    )
+
+
 _UNHEEDED = frozenset(
     {
         *("AWS::Lambda::Permission", "AWS::S3::BucketPolicy"),
@@ -100,9 +139,37 @@ _REMOVALS: dict[str, Removal] = {
         "codedeploy"
     ).delete_deployment_group(applicationName=given["ApplicationName"], deploymentGroupName=name),
     "AWS::DynamoDB::Table": _by_id("dynamodb", "delete_table", "TableName"),
+    "AWS::EC2::EIP": _release_address,
+    "AWS::EC2::InternetGateway": _by_id("ec2", "delete_internet_gateway", "InternetGatewayId"),
+    "AWS::EC2::NatGateway": _by_id("ec2", "delete_nat_gateway", "NatGatewayId"),
+    "AWS::EC2::Route": _by_properties(
+        "ec2", "delete_route", "RouteTableId", "DestinationCidrBlock"
+    ),
+    "AWS::EC2::RouteTable": _by_id("ec2", "delete_route_table", "RouteTableId"),
     "AWS::EC2::SecurityGroup": _by_id("ec2", "delete_security_group", "GroupId"),
     "AWS::EC2::SecurityGroupIngress": _ingress,
+    "AWS::EC2::Subnet": _by_id("ec2", "delete_subnet", "SubnetId"),
+    "AWS::EC2::SubnetRouteTableAssociation": _by_id(
+        "ec2", "disassociate_route_table", "AssociationId"
+    ),
+    "AWS::EC2::VPC": _by_id("ec2", "delete_vpc", "VpcId"),
+    "AWS::EC2::VPCGatewayAttachment": _by_properties(
+        "ec2", "detach_internet_gateway", "InternetGatewayId", "VpcId"
+    ),
+    "AWS::ECR::Repository": _by_id("ecr", "delete_repository", "repositoryName"),
+    "AWS::ECS::Cluster": _by_id("ecs", "delete_cluster", "cluster"),
+    "AWS::ECS::ClusterCapacityProviderAssociations": _remove_capacity_providers,
+    "AWS::ECS::Service": _delete_service,
+    "AWS::ElasticLoadBalancingV2::Listener": _by_id("elbv2", "delete_listener", "ListenerArn"),
+    "AWS::ElasticLoadBalancingV2::ListenerRule": _by_id("elbv2", "delete_rule", "RuleArn"),
+    "AWS::ElasticLoadBalancingV2::LoadBalancer": _by_id(
+        "elbv2", "delete_load_balancer", "LoadBalancerArn"
+    ),
+    "AWS::ElasticLoadBalancingV2::TargetGroup": _by_id(
+        "elbv2", "delete_target_group", "TargetGroupArn"
+    ),
     "AWS::Events::Rule": _rule,
+    "AWS::IAM::Policy": _delete_inline_policy,
     "AWS::IAM::Role": _role,
     "AWS::KMS::Key": _by_id("kms", "schedule_key_deletion", "KeyId", PendingWindowInDays=30),
     "AWS::Lambda::EventInvokeConfig": lambda world, _, given: world.client(
@@ -115,6 +182,13 @@ _REMOVALS: dict[str, Removal] = {
     "AWS::Logs::LogGroup": _by_id("logs", "delete_log_group", "logGroupName"),
     "AWS::S3::Bucket": _by_id("s3", "delete_bucket", "Bucket"),
     "AWS::Scheduler::Schedule": _by_id("scheduler", "delete_schedule", "Name"),
+    "AWS::SecretsManager::Secret": _by_id(
+        "secretsmanager", "delete_secret", "SecretId", ForceDeleteWithoutRecovery=True
+    ),
+    "AWS::ServiceDiscovery::PrivateDnsNamespace": _by_id(
+        "servicediscovery", "delete_namespace", "Id"
+    ),
+    "AWS::ServiceDiscovery::Service": _by_id("servicediscovery", "delete_service", "Id"),
     "AWS::SNS::Subscription": _by_id("sns", "unsubscribe", "SubscriptionArn"),
     "AWS::SNS::Topic": _by_id("sns", "delete_topic", "TopicArn"),
     "AWS::SQS::Queue": _by_id("sqs", "delete_queue", "QueueUrl"),

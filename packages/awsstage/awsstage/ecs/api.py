@@ -492,6 +492,17 @@ class Responses(DeploymentResponses):
         self.scheduler.deployments.forget(service)
         return ActionResult({"service": self._told(service)})
 
+    def delete_cluster(self) -> ActionResult:
+        """DeleteCluster. moto would delete a cluster that still has services or tasks."""
+        services = self._services(self._cluster())
+        if any(service.record.status == "ACTIVE" for service in services):
+            message = "The Cluster cannot be deleted while Services are active."
+            raise refuse("ClusterContainsServicesException", message)
+        if any(task.wanted for one in services for task in one.tasks()):
+            message = "The Cluster cannot be deleted while Tasks are active."
+            raise refuse("ClusterContainsTasksException", message)
+        return super().delete_cluster()
+
     def create_task_set(self) -> ActionResult:
         """CreateTaskSet. Under the CODE_DEPLOY controller it is CodeDeploy who calls."""
         service = self._with_task_sets()

@@ -270,7 +270,7 @@ class Service:
             return
         for task_set in task_sets:
             if self.record.status != "ACTIVE":
-                task_set.drain(even_protected=True)
+                task_set.drain(even_protected=not self._fargate.uncertain.protects_deleted)
             task_set.reconcile(self.desired)
             self.events.steady(task_set.id, task_set.stability == STEADY)
         self._conclude()

@@ -80,6 +80,9 @@ class Uncertain:
     ``protects_draining``: a protected task stays on a draining instance, as the guide says of
     Managed Instances alone. Or it is replaced like any other.
 
+    ``protects_deleted``: deleting a service stops its protected tasks too. Or the service stays
+    DRAINING until their protection ends.
+
     The rest are for the strategy ROLLING alone.
 
     ``stops_released``: the scheduler stops a surplus task as soon as its protection ends, or five
@@ -133,3 +136,4 @@ class Uncertain:
     rollback_keeps_tasks: bool = True
     protects_outdated: bool = True
     protects_draining: bool = True
+    protects_deleted: bool = False
