@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.releases.record import ROOT
+from tests.releases.checkout import ROOT, check_out
 from tests.releases.upgrade_guard import UPDATED
 
 RELEASES = ("45e7a142", "6a49cf22", "10044edb", "fe861c22", "4d80d968")
@@ -15,13 +15,7 @@ RELEASES = ("45e7a142", "6a49cf22", "10044edb", "fe861c22", "4d80d968")
 
 
 def upgrade(script, release, folder):
-    packed = subprocess.run(["git", "archive", release], cwd=ROOT, capture_output=True)
-    assert packed.returncode == 0, (
-        f"this test needs the commit {release}; use a clone with its history, or run "
-        f"`git fetch --unshallow`. git says: {packed.stderr.decode()}"
-    )
-    (checkout := folder / "release").mkdir()
-    subprocess.run(["tar", "-x"], input=packed.stdout, cwd=checkout, check=True)
+    checkout = check_out(release, folder)
     line = [sys.executable, "-m", f"tests.releases.{script}", checkout, folder]
     ran = subprocess.run(line, cwd=ROOT, capture_output=True, text=True)
     assert ran.returncode == 0, ran.stdout + ran.stderr[-8000:]

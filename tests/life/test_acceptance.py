@@ -1,0 +1,167 @@
+"""One blue/green service from its creation to its removal, with real etcd under load.
+
+The operator uses only commands from the manual. The test runs this module as a program, because a
+process can hold only one simulated AWS. Pass ``-s`` to pytest to follow the transcript.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+MIGRATE = {"name": "migrate", "when": "pre-deploy", "function": "orders-migrate", "seconds": 600}
+REFUSED = 4
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
+def test_a_service_works_from_creation_to_removal(engine, tmp_path):
+    command = [sys.executable, "-m", __name__, engine, tmp_path]
+    subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
+
+
+def run_whole_life(service, terminal):
+    """``expect`` checks the image, the variable, the votes, the locks and every write so far."""
+    service.bring_up()  # with quorumshift 0.6.0
+    service.expect("v1", retention="1h")
+
+    terminal.run("quorumshift deploy --image v2 --yes")
+    service.expect("v2", retention="1h")
+
+    upgrade_quorumshift(service, terminal)
+    service.expect("v2", retention="1h")
+
+    change_a_variable(service, terminal)
+    service.expect("v2", retention="2h")
+
+    migrate_while_the_canary_fires(service, terminal)
+    service.expect("v3", retention="2h")
+
+    roll_back_a_bad_version(service, terminal)
+    service.expect("v3", retention="2h")
+
+    fix_a_degraded_cluster(service, terminal)
+    service.expect("v5", retention="2h")
+
+    scale_to_five(service, terminal)
+    service.expect("v5", retention="2h", nodes=5)
+
+    retire_the_tasks(service)
+    service.expect("v5", retention="2h", nodes=5)
+
+    service.delete_a_verified_key()  # proves that the checks above can fail
+    with pytest.raises(AssertionError, match="writes from earlier steps were lost"):
+        service.expect("v5", retention="2h", nodes=5)
+
+    remove_everything(service, terminal)
+
+
+def update_stacks(terminal):
+    terminal.run("quorumshift synth")
+    terminal.run("npx aws-cdk deploy --app cdk.out --all")
+
+
+def upgrade_quorumshift(service, terminal):
+    tasks = service.list_tasks()
+    terminal.install_quorumshift()
+    terminal.run("quorumshift status")
+    update_stacks(terminal)
+    terminal.run("quorumshift doctor")
+    assert "--apply-settings" not in terminal.run("quorumshift status")
+    assert service.list_tasks() == tasks
+
+
+def change_a_variable(service, terminal):
+    terminal.edit_configuration({"service.environment.ETCD_AUTO_COMPACTION_RETENTION": "2h"})
+    update_stacks(terminal)
+    service.expect("v2", retention="1h")
+    assert "quorumshift deploy --apply-settings" in terminal.run("quorumshift status")
+    terminal.run("quorumshift deploy --apply-settings --yes")
+    assert "--apply-settings" not in terminal.run("quorumshift status")
+
+
+def migrate_while_the_canary_fires(service, terminal):
+    service.push_image("v3")
+    terminal.edit_configuration({"checks": [MIGRATE]})
+    # The stacks don't have the migration yet.
+    assert "migrate" in terminal.run("quorumshift deploy --image v3 --yes", REFUSED)
+    update_stacks(terminal)
+    with service.pause_migrations():
+        terminal.run("quorumshift deploy --image v3 --execution-name release-3 --yes --no-wait")
+        service.wait_until(service.list_migrations, "the migration to start")
+        assert service.fire_canary() == "Skipped"
+    terminal.run("quorumshift watch release-3")
+    assert service.list_migrations() == ["v3"]
+
+
+def roll_back_a_bad_version(service, terminal):
+    """v4 passes every check, and the team notices its bug afterwards."""
+    service.push_image("v4")
+    terminal.run("quorumshift deploy --image v4 --yes")
+    service.expect("v4", retention="2h")
+    terminal.run("quorumshift rollback --yes")
+    assert service.list_migrations() == ["v3", "v4"]
+
+
+def fix_a_degraded_cluster(service, terminal):
+    terminal.run("aws ecr batch-delete-image --repository-name orders --image-ids imageTag=v3")
+    service.lose_node()
+    service.push_image("v5")
+    assert "--allow-degraded" in terminal.run("quorumshift deploy --image v5 --yes", REFUSED)
+    terminal.run("quorumshift deploy --image v5 --allow-degraded --yes")
+    # ECS may put two new tasks in the lost node's zone. If so, quorumshift redeploys once.
+    if service.count_zones() < 3:
+        service.wait_for_new_tasks()
+
+
+def scale_to_five(service, terminal):
+    if service.configuration.deployment.engine == "ecs":
+        terminal.edit_configuration({"service.desired_count": 5})
+        update_stacks(terminal)
+    else:
+        terminal.run(
+            "aws ecs update-service --cluster orders-cluster --service orders --desired-count 5"
+        )
+
+
+def retire_the_tasks(service):
+    service.announce_retirement()
+    service.wait_for_new_tasks()
+    assert service.list_migrations() == ["v3", "v4", "v5"]
+
+
+def remove_everything(service, terminal):
+    """Only the team's migration function and the resources that the guide lists may remain."""
+    with ThreadPoolExecutor() as second_terminal:
+        command = "npx aws-cdk destroy --app cdk.out orders-deployment"
+        destroy = second_terminal.submit(terminal.run, command)
+        # With the ecs engine, that stack contains the ECS service, which waits for the locks.
+        service.wait_until(lambda: destroy.done() or service.is_draining(), "the stack's deletion")
+        terminal.run(
+            "aws ecs update-task-protection --cluster orders-cluster --no-protection-enabled "
+            "--tasks $(aws ecs list-tasks --cluster orders-cluster --query taskArns --output text)"
+        )
+        destroy.result()
+    terminal.run("npx aws-cdk destroy --app cdk.out orders-service orders-network")
+    assert not service.list_tasks()
+    left = service.list_resources()
+    snapshots, access_logs = left.pop("buckets")
+    assert "snapshot" in snapshots
+    assert "accesslogs" in access_logs
+    assert left == {
+        "functions": ["orders-migrate"],
+        "log groups": ["/aws/lambda/orders-migrate", "/ecs/orders"],
+        "repositories": ["orders"],
+    }, left
+
+
+if __name__ == "__main__":
+    from tests.life.service import LiveService  # slow to import, so not during collection
+
+    with LiveService(sys.argv[1], Path(sys.argv[2])) as live:
+        run_whole_life(live, live.terminal)
