@@ -1,0 +1,69 @@
+"""Seeded sequences of operations on one simulated service, and bugs that they must detect."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.life import sequences
+from tests.life.sequences import ENGINES, OPERATIONS, choose_operations, run_sequence
+
+pytestmark = pytest.mark.extended
+
+SEEDS = range(10)
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_service_matches_the_model_after_every_operation(seed, engine):
+    run_sequence(engine, choose_operations(seed), seed)
+
+
+def test_the_seeds_cover_every_operation():
+    assert {one for seed in SEEDS for one in choose_operations(seed)} == set(OPERATIONS)
+
+
+@pytest.mark.parametrize(
+    ("target", "bug", "operation", "failure"),
+    [
+        pytest.param(
+            "quorumshift.usecases.revisions.Revisions._with_serving_image",
+            lambda self, choice: choice,
+            sequences.apply_settings,
+            r"serving \[\('v1', 'changed",
+            id="new settings bring back the first image",
+        ),
+        pytest.param(
+            "quorumshift.usecases.revisions.changed_settings",
+            lambda *_: [],
+            sequences.apply_settings,
+            r"serving \[\('v2', 'initial",
+            id="new settings are ignored",
+        ),
+        pytest.param(
+            "quorumshift.domain.request.request.Request.replaces_preparation",
+            True,
+            sequences.migrate_while_canary_fires,
+            "schedule.* ended in Deployed",
+            id="the canary beats a release",
+        ),
+        pytest.param(
+            "quorumshift.domain.request.request.Request.is_maintenance",
+            False,
+            sequences.retire_tasks,
+            r"migrated \['v2', 'v2'\]",
+            id="a retirement runs the migration",
+        ),
+    ],
+)
+def test_a_sequence_detects_a_planted_bug(target, bug, operation, failure, monkeypatch):
+    monkeypatch.setattr(target, bug)
+    with pytest.raises(AssertionError, match=failure):
+        run_sequence("codedeploy", [operation])
+
+
+def test_a_sequence_detects_a_lost_quorum():
+    def lose_two_nodes(service, model, rng):
+        service.lose(*sorted(service.voters)[:2])
+
+    with pytest.raises(AssertionError, match="the cluster has lost its quorum"):
+        run_sequence("codedeploy", [lose_two_nodes])
