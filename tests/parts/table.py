@@ -85,7 +85,7 @@ def _rehearsals_of(server: str) -> str:
 
 
 UNIT = (
-    Row("unit", r"^tests/crash/", BACKGROUND, together),
+    Row("unit", r"^tests/(crash|life)/", BACKGROUND, together),
     Row("unit", r"^tests/(domain|engines|guard|usecases|workflows)/", BACKGROUND, together),
     Row("unit", r"^tests/(servers|launcher)/", 0.4, together),
     Row("unit", r"^tests/(cli|doctor)/", 0.8, together),
@@ -130,6 +130,7 @@ OTHERS = (
     Row("rolling", r"^tests/terminal/", 0.65),
     Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.65, by_test),
     Row("rolling", r"^tests/rehearsal/test_(rolling|copies|serial_hotfix)\.py", 0.65, by_test),
+    Row("blue-green", r"^tests/life/test_acceptance", 0.65, by_test),
     Row("blue-green", r"^tests/releases/test_upgrade\.py", 0.65, by_test),
     Row(
         "blue-green",
