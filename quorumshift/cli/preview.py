@@ -15,8 +15,10 @@ from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
 from quorumshift.config.drift import UPDATE_STACKS, Drift
 from quorumshift.domain.cluster.degraded import ONLY_BLUE_GREEN
+from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.releases import ALWAYS_KNOWN
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.images import with_digest, with_tag
@@ -54,7 +56,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     hold = views.hold()
     active = None if hold else service.deployments.active()
     replaces = bool(active) and request.when_busy == REPLACE
-    refusals, notes = ([], []) if replaces else _running(service, active)
+    refusals, notes = ([], []) if replaces else _check_busy(service, request, active)
     refusals += choice.refusals
     refusals += _frozen(service, request)
     if choice.image and choice.image != service.definitions.image(live):
@@ -134,7 +136,7 @@ def report_drift(
 
 def _warn_of_second_rollback(service: Service, request: Request, choice: Choice) -> list[str]:
     """Return a warning if this rollback would undo a recent rollback."""
-    if not (request.as_served or request.goes_back):
+    if not request.is_rollback:
         return []
     for past in _read_recent_executions(service):
         revision, asked = past["revision"] or {}, past["request"]
@@ -221,17 +223,29 @@ def _of_file(
     return revisions.check_replaced_image(choice), differ
 
 
-def _running(service: Service, active: str | None) -> tuple[list[str], list[str]]:
-    """Describe how a running or starting deployment affects this one."""
+def _check_busy(
+    service: Service, request: Request, active: str | None
+) -> tuple[list[str], list[str]]:
+    """Return the refusals and the notes about a deployment that is running or being prepared."""
     if active is not None:
         return [_busy(active, _whose(service))], []
     last = service.executions.latest()
-    if last is not None and last.running:
+    if last is None or not last.running:
+        return [], []
+    other = DeployState.read(service.executions.place(last.id).document)
+    if other.deployment.id:
+        return [], [f"execution {last.name} is still finishing, but its deployment has ended"]
+    if not other.claim.owns:  # a guard or an older stack
         return [], [
             f"execution {last.name} is running but has not created a deployment yet. If it "
             "creates one first, your deployment will be refused"
         ]
-    return [], []
+    if not request.replaces_preparation:
+        return [describe_busy_owner(last.name)], []
+    note = f"execution {last.name} is preparing a deployment, and will be cancelled"
+    if other.awaits_pre_deploy and request.runs_pre_deploy:
+        note += ". If its pre-deploy steps have started, your deployment will wait for them"
+    return [], [note]
 
 
 def _rolled_back(service: Service, image: str) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -27,7 +28,8 @@ def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, ref
     assert ("--task-definition FILE.json" in why) is refused
 
 
-def gathered(monkeypatch):
+def gathered(monkeypatch, other=None, **request):
+    """``other``: the data of another execution that is running."""
     monkeypatch.setattr(Views, "order", lambda *_: Order())
     w = wiring()
     service = Mock(
@@ -36,8 +38,38 @@ def gathered(monkeypatch):
     service.configuration.deployment = Deployment()
     service.configuration.checks = ()
     service.executions.newest.return_value = iter(())
+    service.executions.latest.return_value = other and SimpleNamespace(
+        id="arn", name="release", running=True
+    )
+    service.executions.place.return_value.document = other
     service.views = Views(service)
-    return preview.gather(service, Request("config", image="v2"))
+    return preview.gather(service, Request("config", image="v2", **request))
+
+
+MIGRATING = {"claim": {"owns": True}, "preDeploy": True}
+
+
+def test_a_release_that_is_still_migrating_blocks_the_deployment(world, monkeypatch):
+    (refusal,) = gathered(monkeypatch, MIGRATING).refusals
+    assert "`quorumshift stop release`" in refusal
+
+
+@pytest.mark.parametrize(
+    ("other", "options", "ending"),
+    [
+        (MIGRATING, {"when_busy": "replace"}, "will wait for them"),
+        (MIGRATING, {"as_served": True}, "will be cancelled"),
+        ({**MIGRATING, "deployment": {"id": "d-1"}}, {}, "its deployment has ended"),
+        ({"preDeploy": True}, {"when_busy": "replace"}, "will be refused"),
+    ],
+    ids=["replace", "rollback", "only verifying", "older stack"],
+)
+def test_the_preview_says_what_happens_to_a_running_execution(
+    world, monkeypatch, other, options, ending
+):
+    shown = gathered(monkeypatch, other, **options)
+    assert shown.refusals == ()
+    assert shown.notes[0].endswith(ending)
 
 
 @pytest.mark.parametrize(("status", "after"), [("ACTIVE", f"{DEFINITION}11"), ("INACTIVE", None)])
