@@ -52,6 +52,7 @@ def deploy_again(plan: DuePlan) -> dict[str, object]:
     return {
         "ignoreFiringAlarms": any(node.due is not Due.WRONG_ZONE for node in plan.nodes),
         "approval": False,
+        "irreversible": False,
         "overrideFreeze": "AWS is going to stop the nodes",
         "whenBusy": "skip",
     }

@@ -190,11 +190,12 @@ class Revisions:
                     f"Otherwise, {UPGRADE}"
                 )
         elif (named := request.task_definition or CURRENT) == CURRENT:
-            return stack.live, False
+            # Maintenance skips the pre-deploy steps, so a moved tag must not bring a new image.
+            return stack.live, request.is_maintenance
         else:
             base = self.definitions.resolve(named)
             number = revision_number(base)
-            if (request.goes_back or request.as_served) and number < revision_number(stack.live):
+            if request.is_rollback and number < revision_number(stack.live):
                 return base, False
             revision = self.definitions.find(number)
             # Naming a revision that has served is a rollback, even without asServed.

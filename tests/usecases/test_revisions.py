@@ -196,3 +196,9 @@ def test_the_service_s_own_repository_goes_before_its_namesake_on_docker_hub(acc
     assert choose(account, image="app:old").image == f"{OWN}@{account.old}"
     account.ecr.delete_repository(repositoryName="app", force=True)
     assert choose(account, image="app:old").image == "app:old"
+
+
+def test_a_retirement_keeps_the_serving_image_when_its_tag_has_moved(account):
+    account.push("unreleased")
+    account.deploy(initiator="AWS")
+    assert account.runs == account.old

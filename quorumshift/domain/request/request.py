@@ -126,7 +126,7 @@ class Request:
     @property
     def is_maintenance(self) -> bool:
         """Whether we started this redeployment, for a task retirement or a zone rebalance."""
-        has_target = self.source or self.image or self.task_definition
+        has_target = self.source or self.image or self.task_definition or self.apply_settings
         return self.initiator == MAINTENANCE and not has_target
 
     @property
