@@ -17,5 +17,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     w, state = wiring(), DeployState.read(event)
     last, request = state.optional(Preemption, "room"), state.request
     why = make_room(state.execution.name, request.initiator, request.what())
-    preemptor = Preemptor(w.monitor, w.deployments)
+    preemptor = Preemptor(w.monitor, w.deployments, state.allows_degraded)
     return dict(to_json(preemptor.look(last, state.timing.poll_seconds, why)))

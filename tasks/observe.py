@@ -11,6 +11,7 @@ from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import needs_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.names import VARIABLES
+from quorumshift.usecases.handover import inherit_override
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -23,6 +24,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         return {VARIABLES: wiring().settings.environment()}
     w, asked = wiring(), HandoverInput.read(event)
     look = w.handover.observe(asked.deployment or None)
+    if asked.deployment and w.engine.hooks:
+        look = inherit_override(look, asked.deployment, evidence())
     if asked.goal is None:  # a command calls, perhaps of another release
         from quorumshift.domain.request.request import KEYS
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import cast
 
 from quorumshift.domain.cluster.copies import Agreement, kept_by_alarm
@@ -13,12 +13,15 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.marks import DEGRADED_ROLLBACK
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.memory import Iteration, StepResult
 from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
 from quorumshift.domain.text import comma_list
-from quorumshift.ports.deployments import DeploymentReader
+from quorumshift.logs import logger
+from quorumshift.ports.deployments import DeploymentReader, Evidence
 from quorumshift.ports.raft import Draining, RaftControl, Ready
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer
@@ -52,6 +55,18 @@ class FinalCheck:
     found: HookResult
     cluster: ClusterObservation
     at: float
+
+
+def inherit_override(state: ClusterState, deployment: str, evidence: Evidence) -> ClusterState:
+    """Apply the ``allowDegraded`` of an execution that is waiting for this deployment's rollback.
+    The log is read only if the override could matter, so its outage delays no other rollback."""
+    if state.allows_degraded or not (state.stopped and lacks_old_nodes(state.cluster)):
+        return state
+    try:
+        return replace(state, allows_degraded=DEGRADED_ROLLBACK in evidence.read(deployment))
+    except Exception as error:  # noqa: BLE001 # the rollback continues with the strict policy
+        logger.warning("Could not check whether a degraded rollback is allowed: %s", error)
+        return state
 
 
 class Handover:

@@ -9,6 +9,7 @@ from enum import StrEnum
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import must_go_on
 from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS, ROOM_SECONDS
+from quorumshift.domain.deployment.marks import DEGRADED_ROLLBACK
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.recovery.rollback import RollbackDecision
@@ -49,7 +50,9 @@ class Preflight:
             if not moving.startswith(RECONCILE):
                 raise DeploymentActive(
                     f"handover execution {moving} is still moving votes for another deployment. "
-                    "Wait for it to finish (check `quorumshift status`), then deploy again"
+                    "Wait for it to finish (check `quorumshift status`), then deploy again. If it "
+                    "is waiting for an old task that cannot start, deploy with --replace and "
+                    "--allow-degraded"
                 )
             if self.clock.now() >= deadline:
                 if degraded:
@@ -96,10 +99,12 @@ class Preemption:
 
 @dataclass(frozen=True, slots=True)
 class Preemptor:
-    """Stops the running deployment, and follows it to its end."""
+    """Stops the running deployment, and follows it to its end. With ``allows_degraded``, its
+    rollback doesn't wait for old tasks that may never start."""
 
     monitor: DeploymentMonitor
     history: Deployments
+    allows_degraded: bool = False
 
     def look(self, last: Preemption | None, poll_seconds: int, why: HookResult) -> Preemption:
         """Stop the running deployment at the first poll, unless it is safer to let it finish; then
@@ -162,7 +167,11 @@ class Preemptor:
         if last is None:
             return before
         stopped = self._was_told(last.id, why)
-        ends = stopped or self._will_be_undone(last.id)
+        ends = (
+            stopped
+            or self._will_be_undone(last.id)
+            or self.monitor.handovers.state(last.id).running
+        )
         return replace(before, deployment=last.id, stopped=stopped) if ends else before
 
     def _will_be_undone(self, last: str) -> bool:
@@ -180,6 +189,8 @@ class Preemptor:
 
     def _follow(self, known: Preemption, poll_seconds: int) -> Preemption:
         other = known.deployment
+        if self.allows_degraded and not self._was_told(other, DEGRADED_ROLLBACK):
+            self._tell(other, DEGRADED_ROLLBACK)
         so_far = RollbackStatus(RollbackDecision.WAIT, "", known.followed, None, None, None)
         undone = self.monitor.look_at_rollback(
             other, so_far, PollIntervals(poll_seconds, ROOM_SECONDS)

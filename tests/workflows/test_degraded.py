@@ -13,7 +13,7 @@ from quorumshift.domain.errors import ClusterUnsafe
 from quorumshift.registry import server_kind
 from tests.crash.degraded import CONDITIONS, FIX, DegradedWorld
 from tests.crash.functions import handler
-from tests.crash.scripted import B1, B2, B3, IMAGE, Stepped
+from tests.crash.scripted import B1, B2, B3, IMAGE, Scripted, Stepped
 
 pytestmark = [pytest.mark.extended, pytest.mark.parametrize("engine", ["codedeploy", "ecs"])]
 ALARMS = {"blue-hosts": "blue", "green-hosts": "green"}
@@ -225,3 +225,39 @@ def test_a_rollback_caused_by_a_hung_old_node_names_the_override(engine):
         world.enter("PollDeployment")
         world.sleep(30)
         assert "--allow-degraded" in world.enter("PollDeployment")["meaning"]["advice"]
+
+
+@pytest.mark.parametrize("green_votes", [0, 1])
+@pytest.mark.parametrize("override", [True, False])
+def test_a_fix_with_the_override_ends_a_rollback_that_waits_for_a_lost_old_node(
+    engine, green_votes, override
+):
+    world = Scripted(engine=engine)
+    world.old, start_task = world.service.primary, world.service._runs
+
+    def start_unless_old(task):
+        if task.set is world.old:
+            world.service.end(task, "CannotPullContainerError")
+        else:
+            start_task(task)
+
+    world.service._runs = start_unless_old
+    with world._wired():
+        world.begin("bad", {"image": IMAGE})
+        world.hub.run(lambda: False, 30)
+        world.hub.run(lambda: len(green_voters(world)) >= green_votes, 900)
+        world.engine.stop(world.deployment)
+        world.lose(next(one.address for one in world.old.tasks if one.address in world.voters))
+        world.hub.run(lambda: False, 300)
+        if override:
+            world.watcher.fewest_voters = lambda: 2  # only two old tasks are left
+        world.begin("fix", {"image": IMAGE, "whenBusy": "replace", "allowDegraded": override})
+        world.hub.run(lambda: False, 900)
+        status = world.machines.all["deploy/fix"].status
+        world.hub.close()
+    assert world.watcher.wrong == {}
+    if override:
+        assert status == "SUCCEEDED"
+        assert len(green_voters(world) & world.locked) == 3
+    else:
+        assert status == "RUNNING"

@@ -158,6 +158,11 @@ def make_room(execution: str, who: str, what: str) -> HookResult:
     return HookResult(CONTINUE, False, reason, {"execution": execution})
 
 
+DEGRADED_ROLLBACK = HookResult(
+    "AllowDegraded", True, "the execution that replaces this deployment allows a degraded cluster"
+)
+"""The evidence that extends ``allowDegraded`` to the rollback of a preempted deployment."""
+
 STOP = "Stop"
 """The name of the hook result that records a ``quorumshift stop``."""
 _EARLY = " before a deployment existed"

@@ -16,6 +16,17 @@ _FEWEST_COPIES = 2
 """Green keeps its votes rather than leave the only copy of the data on one failing blue task."""
 
 
+def lacks_old_nodes(seen: ClusterObservation) -> bool:
+    """Whether a rollback may have to wait for a blue task that is missing or unresponsive."""
+    usable = [
+        node
+        for node in seen.nodes
+        if node.colour is Colour.BLUE and node.ready
+        if node.role is RaftRole.NON_MEMBER or node.report
+    ]
+    return len(usable) < seen.desired_voters
+
+
 def find_unfit_tasks(seen: ClusterObservation, passed_over: frozenset[str]) -> frozenset[str]:
     """Return the addresses of the non-voters that a rollback doesn't wait for, because the old
     version may never start. ``passed_over``: the tasks of learners that didn't catch up."""
