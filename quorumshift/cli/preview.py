@@ -14,7 +14,6 @@ from quorumshift.cli.definition_file import placeholder_containers
 from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
 from quorumshift.config.drift import UPDATE_STACKS, Drift
-from quorumshift.domain.cluster.degraded import ONLY_BLUE_GREEN
 from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
@@ -48,8 +47,8 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
 
     Raises ``InvalidRequest`` when what it names does not exist, and ``ObservationFailed``.
     """
-    if request.allow_degraded and service.node_by_node:
-        raise InvalidRequest(ONLY_BLUE_GREEN)
+    if request.allow_degraded and (why := service.engine.refusals.get("--allow-degraded")):
+        raise InvalidRequest(f"--allow-degraded: {why}")
     views = service.views
     choice, differ = _of_file(service, request, file) if file else _of_request(service, request)
     live, after = choice.live, None if choice.copy else choice.base

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.cluster.degraded import ONLY_BLUE_GREEN
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.observing import REFUSAL
@@ -25,7 +24,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     request = translate(event.get("input"), settings.ecs_services, restartable, automatic=automatic)
     data = request.complete(validate({**event, "input": request.given}, context))
     if "allowDegraded" in data["request"]:
-        raise InvalidRequest(ONLY_BLUE_GREEN)
+        raise InvalidRequest(f"allowDegraded: {wiring().engine.refusals['--allow-degraded']}")
     if "source" in data["request"]:  # without a project there is no function to say so
         wiring().builds.require_project()
     if data.get(FOLLOW):

@@ -17,7 +17,7 @@ from tests.engines.rolling.terminal import terminal
 def gather(**options):
     wired = wiring()
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
-    service = Mock(node_by_node=None, **{name: getattr(wired, name) for name in shared})
+    service = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
     raft = Mock(policy=wired.policy, dialect="etcd", without=())
     service.configuration = Mock(deployment=Deployment(), checks=(), raft=raft)
     service.executions.newest.return_value = iter(())

@@ -6,6 +6,8 @@ Each scenario needs its own process, because a process can hold only one embedde
 
 from __future__ import annotations
 
+import os
+import signal
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -13,6 +15,8 @@ from pathlib import Path
 from quorumshift.config import load
 from quorumshift_rehearsal.deploying.execution import Execution, machine_arn
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT
+from quorumshift_rehearsal.faults.damage import _etcds_under
+from quorumshift_rehearsal.faults.victims import Victims
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.prerequisites import COMMIT, _add_alarm
 from quorumshift_rehearsal.run import Rehearsal
@@ -102,6 +106,21 @@ def incident(engine, folder, *, second_alarm):
     return WithOwnAlarms(3, 20, 50, SPEED, None, file, way, engine=engine, functions=functions)
 
 
+def hung_node(engine, folder):
+    """Deploy a fix while one of the three old etcd processes is suspended."""
+
+    def begin(now):
+        address = Victims(now.world, now.ecs, now.observer).blue_follower()
+        task = next(one for one in now.ecs.tasks() if one.arn == now.ecs.task_at(address))
+        pid, _ = next(_etcds_under(task.pid))
+        os.kill(pid, signal.SIGSTOP)
+        inputs = {"image": "v2", "allow-degraded": "true"}
+        return StartedByAction(now, Runner(folder, now.world, every_seconds=15), inputs)
+
+    way = replace(QUORUMSHIFT, begin=begin)
+    return Options(3, 20, 50, SPEED, None, quick(ETCD, folder), way, engine=engine)
+
+
 def push(folder):
     """Push to ``release``, with the repository's own workflow and configuration."""
     file = ROOT / "quorumshift.toml"
@@ -117,6 +136,8 @@ def push(folder):
 def main(scenario, engine, folder):
     if scenario == "push":
         options = push(Path(folder))
+    elif scenario == "hung-node":
+        options = hung_node(engine, Path(folder))
     else:
         options = incident(engine, Path(folder), second_alarm=scenario == "second-alarm")
     with Rehearsal(options) as rehearsal:

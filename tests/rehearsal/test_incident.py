@@ -45,6 +45,15 @@ def test_the_fix_is_deployed_while_its_alarm_fires(engine, tmp_path):
 
 
 @ENGINES
+def test_the_fix_is_deployed_while_an_old_node_is_hung(engine, tmp_path):
+    ending, _ = rehearse("hung-node", engine, tmp_path)
+    assert ending == ("Deployed", "2", 0)
+    # ECS creates a service with a blue/green deployment, which already swaps the target groups.
+    old_group = "green" if engine == "ecs" else "blue"
+    assert f"sample-{old_group}-unhealthy-hosts" in (tmp_path / "summary").read_text()
+
+
+@ENGINES
 def test_a_different_alarm_rolls_the_fix_back(engine, tmp_path):
     ending, result = rehearse("second-alarm", engine, tmp_path)
     assert ending == ("RolledBack", "1", 3)

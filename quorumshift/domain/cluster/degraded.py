@@ -13,11 +13,6 @@ from quorumshift.domain.cluster.health import Decision, assess, health_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 
-ONLY_BLUE_GREEN = (
-    "--allow-degraded (allowDegraded in a request) applies only to blue/green deployments, so "
-    "remove it. If a rolling deployment is waiting, `quorumshift status` shows why and how to "
-    "continue"
-)
 _ADVICE = (
     "The cluster still has a quorum, so if the old nodes cannot be restored, deploy or roll back "
     "with --allow-degraded (allow-degraded in the GitHub action, allowDegraded in a request)."
