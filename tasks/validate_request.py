@@ -74,7 +74,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         **({"skipped": skipped} if skipped else {}),
         **({"snapshot": True} if settings.snapshots and not request.skip_snapshot else {}),
         **({"preDeploy": True} if steps else {}),
-        **({"overrodeFreeze": True} if overrode_freeze else {}),
+        **({"overrodeFreeze": overrode_freeze} if request.override_freeze else {}),
         "timing": {
             "pollSeconds": poll,
             "deadlineSeconds": deadline,

@@ -261,7 +261,7 @@ class Record(_OptionalInRecord):
     ``ignoredAlarms``: the alarms that ``ignoreFiringAlarms`` or ``allowDegraded`` applied to.
     ``summary``: a heading that names the versions involved, for example after a rollback.
     ``ranPreDeploy``: present if a pre-deploy step has run, or may have.
-    ``overrodeFreeze``: present if the request overrode a freeze that was in effect.
+    ``overrodeFreeze``: only if the request has ``overrideFreeze``: whether there was a freeze.
     """
 
     execution: str

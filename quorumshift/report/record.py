@@ -19,7 +19,7 @@ from quorumshift.domain.messages.failure import (
     first_command,
 )
 from quorumshift.domain.messages.rollback import shows_digest_of, without_repeated_digest
-from quorumshift.domain.request.request import FOLLOWS
+from quorumshift.domain.request.request import AUTOMATIC_OVERRIDES, FOLLOWS
 from quorumshift.domain.text import one_line, pass_or_fail
 from quorumshift.report.reading import (
     Document,
@@ -209,6 +209,8 @@ def facts(document: Document) -> dict[str, str]:
     request, revision = document["request"], table(document, "revision")
     rolling = table(document, "nodeByNode")
     override, stop = request.get("overrideFreeze"), stop_request(document)
+    # Up to 0.6.0, executions didn't record whether there was a freeze. Keep an operator's reason.
+    overrode = document.get("overrodeFreeze", override not in AUTOMATIC_OVERRIDES)
     image = str(revision.get("image") or "")
     is_in_title = shows_digest_of(document.get("summary", ""), image)
     ignored = ", ".join(document.get("ignoredAlarms") or ())
@@ -218,7 +220,7 @@ def facts(document: Document) -> dict[str, str]:
         "comment": request.get("description"),
         "stopped by": stop and stop.by,
         "reason": stop and stop.reason,
-        "freeze": document.get("overrodeFreeze") and override and f"overridden: {override}",
+        "freeze": overrode and override and f"overridden: {override}",
         "alarms": ignored and f"ignored: {ignored}",
         "replaces": document.get("replaces"),
         "from": short(revision.get("from")),
@@ -262,7 +264,7 @@ def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
         "next": next_command(execution, place).line,
         **({"ignoredAlarms": list(state.ignored_alarms)} if state.ignored_alarms else {}),
         **({"ranPreDeploy": True} if state.may_have_run_pre_deploy else {}),
-        **({"overrodeFreeze": True} if document.get("overrodeFreeze") else {}),
+        **({"overrodeFreeze": document["overrodeFreeze"]} if "overrodeFreeze" in document else {}),
         **view.progress(execution, place),
     }
     summary = _summary(found, state)

@@ -30,6 +30,7 @@ from quorumshift.domain.maintenance.plan import (
 )
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import nodes_due
+from quorumshift.domain.request.request import FOR_MAINTENANCE
 from quorumshift.domain.rules import Due, Rule
 from quorumshift.ports.deployments import ExecutionSequence
 from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages
@@ -53,7 +54,7 @@ def deploy_again(plan: DuePlan) -> dict[str, object]:
         "ignoreFiringAlarms": any(node.due is not Due.WRONG_ZONE for node in plan.nodes),
         "approval": False,
         "irreversible": False,
-        "overrideFreeze": "AWS is going to stop the nodes",
+        "overrideFreeze": FOR_MAINTENANCE,
         "whenBusy": "skip",
     }
 

@@ -122,7 +122,7 @@ def test_no_name_of_a_fact_runs_into_its_text() -> None:
     request = {"overrideFreeze": "a fix", "description": "why"}
     found = record(
         Execution("arn:e", "e", "RUNNING", 0.0, None, request, "", ""),
-        Position("", {"overrodeFreeze": True}),
+        Position("", {}),
         1.0,
     )
     assert "  freeze     overridden: a fix" in as_text(found).splitlines()

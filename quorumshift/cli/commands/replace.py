@@ -41,7 +41,7 @@ def add_to(command: Any) -> None:
     )
     command.epilog = (
         "exit codes: 0 the node was replaced (with --no-wait, the replacement started); 1 the "
-        "command failed, or removing the node timed out and it's still a member; 2 bad usage; 4 a "
+        "command failed, or removing the node timed out and it may still vote; 2 bad usage; 4 a "
         "precondition wasn't met or you cancelled, so nothing was changed; 130 interrupted."
     )
     command.add_argument(
@@ -345,8 +345,8 @@ def _follow(
         progress = service.replacer.follow(found, look.cluster, cluster.policy)
         if progress is ReplacementProgress.LATE:
             text = (
-                "timed out removing the node, so it is still a member. Run `quorumshift plan` to "
-                "see why"
+                "timed out removing the node, so it may still be a member. Run `quorumshift plan` "
+                "to see why"
             )
             return say(COMMAND, text, ExitCode.BROKEN)
         if progress is ReplacementProgress.LEFT:  # by us, or by the periodic reconciler

@@ -22,7 +22,7 @@ from quorumshift.cli.service import (
     with_service,
 )
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
-from quorumshift.domain.request.request import PREVIOUS
+from quorumshift.domain.request.request import FOR_ROLLBACK, PREVIOUS
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
@@ -183,7 +183,7 @@ def _rollback(options: argparse.Namespace) -> int:
     if options.description is None:
         options.description = f"rollback to {options.to or 'what served before'}"
     if options.override_freeze is None:
-        options.override_freeze = "a rollback"
+        options.override_freeze = FOR_ROLLBACK
     return start("rollback", options, lambda service, known: _request(options, service, known))
 
 

@@ -51,6 +51,11 @@ SCHEDULE = "schedule"
 """The initiator of the scheduled canary."""
 MAINTENANCE = "AWS"
 """The initiator of the redeployments that we start for a task retirement or a zone rebalance."""
+FOR_ROLLBACK, FOR_MAINTENANCE = AUTOMATIC_OVERRIDES = (
+    "a rollback",
+    "AWS is going to stop the nodes",
+)
+"""The values of ``overrideFreeze`` that we send ourselves, whether or not there is a freeze."""
 FAIL, SKIP, REPLACE = "fail", "skip", "replace"
 """What to do while another deployment is in progress. ``REPLACE``: stop it first."""
 WHEN_BUSY = (FAIL, SKIP, REPLACE)
