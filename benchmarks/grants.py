@@ -16,6 +16,7 @@ from pathlib import Path
 
 from benchmarks.page import ROOT
 from benchmarks.rehearsals import rehearse
+from quorumshift.function_specs import BOOTSTRAP
 from quorumshift_rehearsal.used_actions import FILE
 
 RECORD = ROOT / "tests" / "testdata" / "used_actions.json"
@@ -83,7 +84,8 @@ def used_in(logs: Path) -> dict[str, list[str]]:
     """What the functions of one rehearsal used, from its folder. The bootstrap's grants are not in
     every template; tests/rehearsal/test_bootstrap.py sees them in use."""
     used = json.loads((logs / FILE).read_text(encoding="utf-8"))
-    used = {state: [a for a in its if "dynamodb:" not in a] for state, its in used.items()}
+    for state in used.keys() & BOOTSTRAP:
+        used[state] = [action for action in used[state] if "dynamodb:" not in action]
     return {state: actions for state, actions in used.items() if actions}
 
 

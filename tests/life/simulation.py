@@ -7,9 +7,8 @@ import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from quorumshift.domain.request.provenance import STACK_TAG
-
 from quorumshift.config import OwnCheck
+from quorumshift.domain.request.provenance import STACK_TAG
 from tests.crash.aws import when
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.scripted import Scripted
