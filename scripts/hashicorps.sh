@@ -27,5 +27,5 @@ for release in "$@"; do
     "$GOROOT/bin/gofmt" -d examples/http/hashicorp | diff /dev/null -
     "$GOROOT/bin/go" vet ./examples/http/hashicorp
     "$GOROOT/bin/go" build -o "$QUORUMSHIFT_TEST_HASHICORP" ./examples/http/hashicorp
-    .venv/bin/pytest --suite all tests/servers/hashicorp
+    .venv/bin/pytest --suite all tests/servers/examples -k 'hashicorp and not go_vet'
 done

@@ -7,6 +7,8 @@ exec >&2
 cd "$(dirname "$0")/.."
 folder=${QUORUMSHIFT_TEST_SERVERS:-$PWD/.tools/servers}
 mkdir -p "$folder/bin"
+PATH=$folder/bin:$PATH
+set +h # look programs up again after installing them
 
 fail() {
     echo "quorumshift: $1"
@@ -87,6 +89,12 @@ with_apt() { # PACKAGE
     DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "$1" >/dev/null
 }
 
+is_at_least() { # VERSION COMMAND...: whether the command prints that version or a later one
+    local found
+    found=$("${@:2}" 2>/dev/null) && [[ $found =~ [0-9]+\.[0-9]+ ]] &&
+        dpkg --compare-versions "${BASH_REMATCH[0]}" ge "$1"
+}
+
 [ $# -gt 0 ] || set -- etcdutl zookeeper nats consul nomad vault rabbitmq opensearch patroni valkey mongodb
 for wanted in "$@"; do
     case $wanted in
@@ -112,6 +120,17 @@ for wanted in "$@"; do
     mongodb)
         program=mongod from_conda mongodb 8.3.7
         from_npm mongosh 2.12.0 # its makers' images have this shell, and conda-forge has not
+        ;;
+    rust)
+        if ! is_at_least 1.95 cargo --version || ! cargo clippy --version || ! cargo fmt --version; then
+            program=cargo from_conda rust 1.95
+            ln -sf ../rust-1.95/bin/{rustc,rustfmt,cargo-clippy,cargo-fmt} "$folder/bin"
+        fi
+        cargo build --quiet --locked --manifest-path examples/http/openraft/Cargo.toml --target-dir .tools/cargo
+        ;;
+    go)
+        is_at_least 1.21 go version || program=go from_conda go-nocgo 1.26
+        CGO_ENABLED=0 go -C examples/http/hashicorp build -buildvcs=false -o /dev/null
         ;;
     opentofu) scripts/tofu.sh ;;
     ecs-deploy) from_pypi ecs-deploy 1.17.0 '' ecs ;;

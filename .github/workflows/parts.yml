@@ -32,6 +32,8 @@ jobs:
           - patroni
           - valkey
           - mongodb
+          - rust
+          - go
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # scripts/servers.sh needs Debian and conda, and some servers need user namespaces.

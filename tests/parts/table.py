@@ -30,6 +30,8 @@ PARTS = {
     "patroni": ("patroni",),
     "valkey": ("valkey",),
     "mongodb": ("mongodb",),
+    "rust": ("rust",),
+    "go": ("go",),
 }
 """Part → what ``scripts/servers.sh`` installs for it. etcd and PostgreSQL come with ``.venv``."""
 
@@ -120,6 +122,8 @@ OTHERS = (
     Row("patroni", _rehearsals_of("patroni"), 1, by_test),
     Row("valkey", _rehearsals_of("(valkey|redis)"), 1, by_test),
     Row("mongodb", _rehearsals_of("mongodb"), 2, by_test),
+    Row("rust", r"^tests/servers/examples/.*openraft", 1),
+    Row("go", r"^tests/servers/examples/", 0.65),
     Row("snaketron", r"^tests/rehearsal/test_snaketron_rehearsal", 2, by_test),
     Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
     Row("rolling", r"^tests/rehearsal/test_company", 1),

@@ -31,11 +31,9 @@ def test_each_test_is_in_one_job_of_a_part(cases):
 
 
 def test_each_file_of_tests_is_collected(cases):
-    """But for those of ``make hashicorps``, which compiles their server."""
     command = ["git", "ls-files", "-co", "--exclude-standard", ":(glob)**/test_*.py"]
     files = subprocess.check_output(command, cwd=ROOT, text=True).split()
-    wanted = {file for file in files if not file.startswith("tests/servers/hashicorp/")}
-    assert wanted - {case.file for case in cases} == set()
+    assert set(files) - {case.file for case in cases} == set()
 
 
 def test_no_row_is_unused(cases):

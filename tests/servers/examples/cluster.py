@@ -1,7 +1,8 @@
-"""Real processes of ``examples/http/hashicorp`` on a loopback block of their own."""
+"""Real processes of the examples in ``examples/http`` on a loopback block of their own."""
 
 from __future__ import annotations
 
+import abc
 import contextlib
 import os
 import signal
@@ -18,15 +19,15 @@ from quorumshift.domain.cluster.observation import Membership
 from quorumshift.servers.http.control import STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT
 from tests.servers.bench import leader, until
+from tests.servers.examples.programs import build_hashicorp, build_openraft
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
 
-NODE = os.environ.get("QUORUMSHIFT_TEST_HASHICORP", "")
-"""The compiled example."""
 USERS = 8080
+BOOTSTRAP = 2381
 SIZE = 3
 
 
-class HashicorpBench:
+class ExampleBench(abc.ABC):
     """A :class:`~tests.servers.bench.RaftBench` after :meth:`found`; :meth:`close` ends it.
 
     The first three spare nodes run from the start, for the leader asks a node for its id.
@@ -60,7 +61,7 @@ class HashicorpBench:
         for address in nodes.keys() - set(self.running()):
             self._processes[address] = self._spawner.python(
                 "tests.servers.etcd.process",
-                *(NODE, address, *nodes[address]),
+                *self._build_command(address, nodes[address]),
                 log=self._directory / f"{address}.log",
                 cwd=ROOT,
             )
@@ -84,6 +85,12 @@ class HashicorpBench:
         process = self._processes[address]
         process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+
+    def thaw(self, address: str) -> None:
+        self._processes[address].send_signal(signal.SIGCONT)
+
+    def terminate(self, address: str) -> None:
+        self._processes[address].terminate()
 
     def running(self) -> list[str]:
         """The addresses where a node runs."""
@@ -119,9 +126,12 @@ class HashicorpBench:
         said = self._use(via, "GET", key)
         return said.body["value"] if said else None
 
-    def snapshot(self, address: str) -> None:
-        """The node keeps only the last ten entries of its log."""
-        assert post(address, USERS, "/snapshot", {}, PATIENCE).ok
+    @abc.abstractmethod
+    def compact_log(self) -> None:
+        """Write ``key-0`` and more keys, until the leader has to send new nodes a snapshot."""
+
+    @abc.abstractmethod
+    def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]: ...
 
     def pause(self) -> None:
         """A tenth of a second."""
@@ -136,9 +146,9 @@ class HashicorpBench:
         self._block.lock.close()
 
     def _use(self, via: str, method: str, key: str, **body: str) -> JsonResponse | None:
-        """The example forwards nothing, so the others are asked after ``via``."""
+        """The Go example forwards nothing, so the others are asked after ``via``."""
         asked = dict.fromkeys([via, *self.running()])
-        answers = (self._call(at, method, f"/{key}", USERS, **body) for at in asked)
+        answers = (self._call(at, method, f"/kv/{key}", USERS, **body) for at in asked)
         return next((said for said in answers if said and said.ok), None)
 
     def _call(
@@ -148,3 +158,40 @@ class HashicorpBench:
             return post(address, port, path, body, PATIENCE, method=method, strict=False)
         except (NotSent, NoReply):
             return None
+
+
+class HashicorpBench(ExampleBench):
+    def compact_log(self) -> None:
+        for number in range(20):
+            assert self.write(f"key-{number}", "1", self.voters[0])
+        assert post(self.leader(), USERS, "/snapshot", {}, PATIENCE).ok
+
+    def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]:
+        return [build_hashicorp(), address, *founders]
+
+
+class OpenraftBench(ExampleBench):
+    def start(self, nodes: Mapping[str, tuple[str, ...]]) -> None:
+        """Also start the other founders, because a bootstrap request needs their IDs."""
+        super().start({one: () for founders in nodes.values() for one in founders} | dict(nodes))
+        for address, founders in nodes.items():
+            if founders:
+                tasks = {one: self.describe(one)["node"] for one in founders}
+                assert self.bootstrap(address, "first", tasks) == 202
+
+    def describe(self, address: str):
+        until(self, "its bootstrap port", lambda: self._call(address, "POST", "/member", BOOTSTRAP))
+        return post(address, BOOTSTRAP, "/member", {}, PATIENCE).body
+
+    def bootstrap(self, address: str, cluster: str, tasks: Mapping[str, str]) -> int:
+        nodes = [{"address": at, "node": node} for at, node in tasks.items()]
+        body = {"cluster": cluster, "nodes": nodes}
+        return post(address, BOOTSTRAP, "/bootstrap", body, PATIENCE).status
+
+    def compact_log(self) -> None:
+        at = self.leader()
+        for number in range(600):
+            assert self.write(f"key-{number}", "1", at)
+
+    def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]:
+        return [build_openraft(), address]

@@ -1,4 +1,4 @@
-"""Three voters of the example hand over to three others while writes go on."""
+"""Three voters of each example hand over to three others while writes go on."""
 
 from __future__ import annotations
 
@@ -10,15 +10,17 @@ from quorumshift.domain.cluster.health import Decision, termination_guard
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.handover.steps import Step, StepKind
 from tests.servers.bench import until
+from tests.servers.examples.cluster import ExampleBench
 from tests.servers.handover import SIZE, Handover, Writer
-from tests.servers.hashicorp.cluster import HashicorpBench
+
+pytestmark = pytest.mark.slow
 
 
 class Killing(Handover):
     """``before``: the kind and number of the step for which the leader dies, after the look that
     planned it. As in ECS, its task and its lock are gone, and a green task is replaced."""
 
-    def __init__(self, bench: HashicorpBench, before: tuple[StepKind, int] | None) -> None:
+    def __init__(self, bench: ExampleBench, before: tuple[StepKind, int] | None) -> None:
         super().__init__(bench)
         self.before = before
         self._steps: list[StepKind] = []
@@ -47,7 +49,7 @@ class Killing(Handover):
     ids=["nobody dies", "blue leader at promote", "blue leader at transfer", "green leader"],
 )
 def test_three_voters_handover_to_three_others(
-    bench: HashicorpBench, before: tuple[StepKind, int] | None
+    bench: ExampleBench, before: tuple[StepKind, int] | None
 ) -> None:
     handover, writer = Killing(bench, before), Writer(bench, bench.running)
     with writer.writing():

@@ -1,10 +1,12 @@
-"""The contract suite, against the example.
+"""The contract suite, against the examples.
 
 Two of its tests ask for rules of etcd that the contract over HTTP does not have: that a node is
 admitted before it runs, and that none is while a voter is silent.
 """
 
 from __future__ import annotations
+
+import pytest
 
 from tests.servers.test_contract import (
     test_a_lost_reply_is_no_error_when_the_change_was_made,  # noqa: F401 # pytest collects them here
@@ -16,3 +18,5 @@ from tests.servers.test_contract import (
     test_the_leader_is_not_removed,  # noqa: F401 # pytest collects them here
     test_without_quorum_nothing_is_confirmed_and_nothing_changes,  # noqa: F401 # pytest collects them here
 )
+
+pytestmark = pytest.mark.slow

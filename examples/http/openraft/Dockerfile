@@ -1,0 +1,10 @@
+FROM public.ecr.aws/docker/library/rust:1.95-slim-bookworm AS build
+WORKDIR /build
+COPY Cargo.toml Cargo.lock ./
+COPY src src
+RUN cargo build --release --locked
+
+FROM public.ecr.aws/docker/library/debian:bookworm-slim
+COPY --from=build /build/target/release/kv /usr/local/bin/kv
+USER 65532:65532
+ENTRYPOINT ["kv"]

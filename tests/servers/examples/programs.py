@@ -1,0 +1,37 @@
+"""Compiles the examples. ``scripts/servers.sh`` installs the compilers and the libraries."""
+
+import functools
+import os
+import subprocess
+
+from quorumshift_rehearsal.samples import ROOT
+
+OPENRAFT = ROOT / "examples" / "http" / "openraft"
+HASHICORP = ROOT / "examples" / "http" / "hashicorp"
+_TOOLS = ROOT / ".tools"
+"""Build output stays out of ``examples/``, because the wheel includes that whole folder."""
+
+
+def run_cargo(*arguments):
+    environment = {**os.environ, "CARGO_TARGET_DIR": str(_TOOLS / "cargo")}
+    subprocess.run(["cargo", *arguments], cwd=OPENRAFT, env=environment, check=True)
+
+
+def run_go(*arguments):
+    environment = {**os.environ, "CGO_ENABLED": "0"}
+    subprocess.run(["go", *arguments], cwd=HASHICORP, env=environment, check=True)
+
+
+@functools.cache
+def build_openraft():
+    run_cargo("build", "--locked")
+    return str(_TOOLS / "cargo" / "debug" / "kv")
+
+
+@functools.cache
+def build_hashicorp():
+    if prebuilt := os.environ.get("QUORUMSHIFT_TEST_HASHICORP"):  # by `make hashicorps`
+        return prebuilt
+    program = str(_TOOLS / "hashicorp-node")
+    run_go("build", "-buildvcs=false", "-o", program)
+    return program
