@@ -87,8 +87,8 @@ def caveats(server: str) -> tuple[str, ...]:
         return ()
     how = "with `quorumshift raft check` and in staging" if "\nready =" in preset else "in staging"
     return (
-        f"raft.declared: this preset has not been tested against a real {server} server. Try it "
-        f"{how} first",
+        f"raft.declared: the {server} preset is experimental, and has not been tested against a "
+        f"real server. Try it {how} first",
     )
 
 

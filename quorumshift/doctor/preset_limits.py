@@ -1,5 +1,19 @@
 """What each preset can't verify before a restart. ``init`` and ``doctor`` print these."""
 
+EXPERIMENTAL = (
+    "cockroachdb",
+    "elasticsearch",
+    "hazelcast",
+    "kafka",
+    "keycloak",
+    "qdrant",
+    "rqlite",
+    "typesense",
+    "weaviate",
+    "zeebe",
+)
+"""The presets that have never run against a real server. Their files are marked NOT TESTED."""
+
 _UNREPLICATED_INDEX = (
     "that every index has a replica. An index without one is unavailable while its node restarts"
 )

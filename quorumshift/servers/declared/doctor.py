@@ -13,7 +13,7 @@ from quorumshift.doctor.checks import Checklist, Group, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.liveness import ONLY_ALIVE, is_liveness_command, is_liveness_path
 from quorumshift.doctor.preset_fit import Configured, mismatches
-from quorumshift.doctor.preset_limits import limits_of_preset
+from quorumshift.doctor.preset_limits import EXPERIMENTAL, limits_of_preset
 from quorumshift.doctor.queries import Facts
 from quorumshift.doctor.service import read_definition
 from quorumshift.doctor.sidecars import UNWRITTEN, Recipe, Sidecars
@@ -91,6 +91,13 @@ def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     """Report what the preset can't verify, and server settings that it doesn't fit."""
     raft, table = expected.raft, expected.raft.options
     _flag_broken_checks(checks, table, expected.redeploy)
+    if table.server in EXPERIMENTAL:
+        checks.warn(
+            "experimental preset",
+            f"the {table.server} preset is experimental, and has not been tested against a real "
+            "server",
+            "try a deployment and a rollback in staging first",
+        )
     if limits := limits_of_preset(table.server):
         checks.warn("preset limits", limits, "see `quorumshift manual any-server#presets`")
     if definition := facts[read_definition].value:

@@ -19,6 +19,7 @@ from tests.servers.declared.test_presets import ALL, running
 pytestmark = pytest.mark.extended
 
 __all__ = ["file"]
+TESTED = ("mongodb", "opensearch", "rabbitmq", "redis", "valkey")
 
 
 def configured(image, port, command="", **variables):
@@ -46,6 +47,7 @@ def test_init_and_doctor_say_what_is_not_checked(name, file, capsys):
     account = running(f"{presets.signs(name)[0][0]}:1", 1)
     for output in (from_scratch, *init_and_doctor(account, file)):
         assert f"the {name} preset doesn't check" in output
+        assert (f"the {name} preset is experimental" in output) == (name not in TESTED)
 
 
 @pytest.mark.parametrize(

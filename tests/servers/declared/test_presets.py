@@ -41,7 +41,7 @@ def test_a_preset_loads_and_says_whether_it_has_run(name, file, capsys):
     assert (presets.UNTESTED in file.read_text()) == untested
     assert ("not been tested against" in capsys.readouterr().err) == untested
     rows = (ROOT / "README.md").read_text().lower().splitlines()
-    assert any(name in row and "not run" in row for row in rows) == untested
+    assert any(name in row and "experimental" in row for row in rows) == untested
 
 
 def test_the_image_selects_the_preset(file):
