@@ -17,10 +17,12 @@ from tests.engines.rolling.terminal import terminal
 def gather(**options):
     wired = wiring()
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
+    shared += ("dialect", "policy", "routing_check")
     service = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
     raft = Mock(policy=wired.policy, dialect="etcd", without=())
     service.configuration = Mock(deployment=Deployment(), checks=(), raft=raft)
     service.executions.newest.return_value = iter(())
+    service.executions.latest.return_value = None
     service.observe.look = wired.handover.observe
     service.views = Views(service)
     return preview.gather(service, Request("config", image="v2", **options))

@@ -63,9 +63,10 @@ class Template:
         }
 
     def deploying_functions(self) -> dict[str, dict[str, Any]]:
-        """Logical id → properties, of all functions but the one that only CloudFormation calls."""
+        """Logical id → properties, of all functions but those that only CloudFormation calls."""
         found = self.of("AWS::Lambda::Function").items()
-        return {name: one for name, one in found if not name.startswith("LoadBalancingGuard")}
+        custom = ("LoadBalancingGuard", "KeepRevision")
+        return {name: one for name, one in found if not any(part in name for part in custom)}
 
     def one(self, kind: str) -> dict[str, Any]:
         """The properties of the only resource of one type."""

@@ -90,8 +90,11 @@ def _describe(ecs: Any, name: str) -> tuple[Json, dict[str, str]]:
 def _read_digests(ecs: Any, properties: Json, revision: str) -> dict[str, str]:
     """Return the image digest of each container in the revision's oldest running task."""
     cluster = properties["Cluster"]
-    arns = ecs.list_tasks(cluster=cluster, serviceName=properties["Service"])["taskArns"]
-    tasks = ecs.describe_tasks(cluster=cluster, tasks=arns)["tasks"] if arns else []
+    pages = ecs.get_paginator("list_tasks")
+    tasks = []
+    for page in pages.paginate(cluster=cluster, serviceName=properties["Service"]):
+        if page["taskArns"]:
+            tasks += ecs.describe_tasks(cluster=cluster, tasks=page["taskArns"])["tasks"]
     return {
         container["name"]: container["imageDigest"]
         for task in sorted(tasks, key=lambda task: task["createdAt"], reverse=True)

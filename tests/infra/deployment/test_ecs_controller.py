@@ -170,7 +170,8 @@ def test_what_starts_deployments_passes_the_roles_of_the_tasks_too(by_ecs: Templ
     starts, registers = (
         role_of(by_ecs, one) for one in ("CreateDeployment", "RegisterTaskDefinition")
     )
-    assert may == dict.fromkeys((starts, registers), may[registers])
+    (copies,) = (name for name in may if "KeepRevision" in name)
+    assert may == dict.fromkeys((starts, registers, copies), may[registers])
 
 
 @pytest.mark.extended

@@ -20,7 +20,6 @@ _LAMBDA = (
 _BUILD = "stops a build that its execution left running"
 _REVISION = "CodeDeploy requires it if CreateDeployment contains the revision"
 _PREVIOUS = "finds the previous revision, for a request that asks for it"
-_DIGEST = "reads the digest that serves, if the live revision names a tag; not recorded yet"
 _SERVES = "measures which revision serves"
 _IN_THE_WAY = "finds out whether another deployment is why the cluster is not healthy"
 _UNWATCHED = "CodeDeploy requires it for a deployment that no alarm may stop"
@@ -116,7 +115,6 @@ _CHANGES = (
     "logs:PutLogEvents",
     "sns:Publish",
     "states:RedriveExecution",
-    "states:StartExecution",
 )
 """The keeper's actions that change something."""
 _SPECS = FUNCTIONS_OF["codedeploy"]
@@ -129,8 +127,6 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "codedeploy:ListDeployments": _PREVIOUS,
         "ecr:BatchGetImage": _PLATFORMS,
         "ecr:DescribeRepositories": "finds out whether a revision's tag can move; not recorded yet",
-        "ecs:DescribeTasks": _DIGEST,
-        "ecs:ListTasks": _DIGEST,
         "ecs:TagResource": _REGISTER,
         "iam:PassRole": _REGISTER,
     },
@@ -220,12 +216,11 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "sqs:SendMessage": _LETTERS,
     },
     "Keep": {
-        **dict.fromkeys(_MEASURES, "the traffic check; tests/pages/test_misrouting.py runs it"),
+        **_HEALTH,
         "ecs:DescribeContainerInstances": _INSTANCES,
         **_LOCKS,
         **_RESTORES,
         **dict.fromkeys(_CHANGES, _KEEPS),
-        "logs:GetLogEvents": _HOOKED,
         **dict.fromkeys(READ_SECRET, _DATABASE),
         "sqs:SendMessage": _LETTERS,
     },
