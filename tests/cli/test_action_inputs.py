@@ -73,3 +73,8 @@ def test_the_root_configuration_matches_the_workflow(tmp_path):
 def test_allow_degraded_is_only_sent_when_it_is_true():
     assert json.loads(read(allow_degraded="true").input)["allowDegraded"] is True
     assert "allowDegraded" not in json.loads(read(allow_degraded="false").input)
+
+
+def test_apply_settings_is_only_sent_when_it_is_true():
+    assert json.loads(read(apply_settings="true").input)["applySettings"] is True
+    assert "applySettings" not in json.loads(read(apply_settings="false").input)
