@@ -367,7 +367,7 @@ class Status(_Held):
     ``trouble``: why the cluster could not be observed, or empty.
     ``misrouted``: only with blue/green: present if traffic isn't reaching the right tasks.
     ``trafficUnchecked``: only with blue/green: why the listener couldn't be read, if it couldn't.
-    ``repair``: only with blue/green: the advice for a hung voter or a lost quorum, if any.
+    ``repair``: only with blue/green: the advice for a missing or hung voter or a lost quorum.
     ``hold``: only with rolling deployments: the one that is held.
     ``pendingSettings``: only if a stack update left task settings pending: how to apply them.
     ``risk``: only with rolling deployments: what the file or the percentages risk, or empty.

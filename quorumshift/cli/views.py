@@ -98,10 +98,11 @@ class Views:
         return {"gaps": to_json(gaps)}
 
     def recommend_repair(self, seen: ClusterObservation) -> str:
-        """Return the advice for a lost quorum or a hung voter between deployments, if any."""
-        from quorumshift.domain.recovery.repair import recommend_repair
+        """Return the advice for an unhealthy cluster between deployments, if there is any."""
+        from quorumshift.domain.recovery.repair import recommend_hotfix, recommend_repair
 
-        return recommend_repair(seen, self.service.dialect, self.service.policy)
+        dialect, policy = self.service.dialect, self.service.policy
+        return recommend_repair(seen, dialect, policy) or recommend_hotfix(seen, policy)
 
     def check_traffic(self, seen: ClusterObservation) -> tuple[Gap | None, str]:
         """Return the routing problem between deployments, if any, or why it couldn't be checked."""
@@ -183,13 +184,15 @@ class Views:
 
     def _add_advice(self, order: Order, seen: ClusterObservation) -> Order:
         """Add what helps, but never a refusal: this deployment may be the fix for an outage."""
+        from quorumshift.domain.recovery.repair import recommend_repair
+
         problem, unchecked = self.check_traffic(seen)
         refusals, notes, warnings = list(order.refusals), list(order.waits), list(order.warnings)
         if problem:
             warnings.append(f"{problem.cause}. Before you deploy, {problem.fix}")
         if unchecked:
             notes.append(unchecked)
-        repair = self.recommend_repair(seen)
+        repair = recommend_repair(seen, self.service.dialect, self.service.policy)
         if repair and refusals:
             refusals[-1] += f" Next: {repair}"
         elif repair and order.waits:

@@ -44,6 +44,14 @@ def test_a_hung_voter_is_replaced_by_the_recommended_command(shell, index):
     assert hung not in tasks(shell)
 
 
+def test_status_recommends_a_hotfix_when_a_lost_node_cannot_restart(shell):
+    service = shell.world.service
+    service._runs = lambda task: service.end(task, "CannotPullContainerError")
+    service.end(tasks(shell)[1], LOST)
+    shell.wait(120)
+    assert "deploy a fix with --allow-degraded" in shell.json(0, "status")["next"]
+
+
 def test_a_lost_quorum_pages_and_refusals_recommend_recover(shell):
     suspend_invariants(shell)
     for task in tasks(shell)[1:]:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorumshift.domain.cluster.degraded import is_degraded
 from quorumshift.domain.cluster.health import health_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import PlanDecision
@@ -30,6 +32,17 @@ def recommend_repair(seen: ClusterObservation, dialect: Capabilities, policy: Po
         return ""
     address = hung[0].address
     return f"if {address} stays unresponsive, run `quorumshift replace {address}`"
+
+
+def recommend_hotfix(seen: ClusterObservation, policy: Policy) -> str:
+    """Return the advice for a degraded cluster that is waiting for a task, or nothing."""
+    if not (lacks_old_nodes(seen) and is_degraded(seen, policy)):
+        return ""
+    return (
+        "wait for ECS to start a replacement task. If it keeps failing, deploy a fix with "
+        "--allow-degraded; see "
+        "`quorumshift manual blue-green/operations#deploy-a-hotfix-to-a-degraded-cluster`"
+    )
 
 
 def why_not_replaceable(
