@@ -28,14 +28,14 @@ def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, ref
     assert ("--task-definition FILE.json" in why) is refused
 
 
-def gathered(monkeypatch, other=None, **request):
+def gathered(monkeypatch, other=None, freeze=(), **request):
     """``other``: the data of another execution that is running."""
     monkeypatch.setattr(Views, "order", lambda *_: Order())
     w = wiring()
     service = Mock(
         alarms=w.alarms, definitions=w.definitions, images=w.images, deployments=w.deployments
     )
-    service.configuration.deployment = Deployment()
+    service.configuration.deployment = Deployment(freeze=freeze)
     service.configuration.checks = ()
     service.executions.newest.return_value = iter(())
     service.executions.latest.return_value = other and SimpleNamespace(
@@ -44,6 +44,13 @@ def gathered(monkeypatch, other=None, **request):
     service.executions.place.return_value.document = other
     service.views = Views(service)
     return preview.gather(service, Request("config", image="v2", **request))
+
+
+def test_a_freeze_blocks_the_deployment_unless_it_is_overridden(world, monkeypatch):
+    always = ("Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00")
+    (refusal,) = gathered(monkeypatch, freeze=always).refusals
+    assert refusal.startswith("deployments are frozen until ")
+    assert gathered(monkeypatch, freeze=always, override_freeze="a fix").refusals == ()
 
 
 MIGRATING = {"claim": {"owns": True}, "preDeploy": True}

@@ -146,7 +146,6 @@ def plan_foretells_what_was_called(stage: Stage) -> None:
     did = Counter(step["step"].split()[0] for step in done)
     called = {action for actions in used.values() for action in actions if not READS.search(action)}
     called |= {f"raft:{kind}" for kind in did.keys() - {"lock", "release"}}
-    called.remove("dynamodb:PutItem")  # the bootstrap, before the deployment
     listed = (one["calls"] for one in plan["changes"] if one["onlyIf"] in ("", NEW_IMAGE))
     # On a busy machine an election may make green lead, and then nobody has to.
     assert {call for calls in listed for call in calls} == called | {"raft:transfer"}
@@ -569,18 +568,18 @@ def when_the_cluster_is_not_well(stage: Stage) -> None:
     stricter = ("--config", str(quick(ETCD, stage.folder, asks)))
     page, _ = stage.run(4, "verify", *stricter)
     assert page.startswith("Not healthy: All 3 voters are healthy, but the cluster can tolerate 1")
-    _, said = stage.run(4, "deploy", "--yes", *stricter)
-    assert (
-        "deployment not started: All 3 voters are healthy, but the cluster can tolerate 1" in said
-    )
+    serving = stage.json(0, "deploy", "--image", "v1", "--dry-run")["preview"]["changes"] == []
+    new_version = ("deploy", "--yes", "--image", "v2" if serving else "v1")
+    _, said = stage.run(4, *new_version, *stricter)
+    assert "safeguards that the deployed stacks lack: raft.tolerance" in " ".join(said.split())
     page, _ = stage.run(0, "status", *stricter)
     assert "can tolerate 1 failure (raft.tolerance is 2)" in " ".join(page.split())
     page, _ = stage.run(4, "doctor", *stricter)
     assert "FAIL health: All 3 voters are healthy, but the cluster can tolerate 1" in page
     always = '[deployment]\nfreeze = ["Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00"]'
     frozen = ("--config", str(quick(ETCD, stage.folder, {"[deployment]": always})))
-    _, said = stage.run(4, "deploy", "--yes", *frozen)
-    assert "deployment not started: deployments are frozen until " in said
+    _, said = stage.run(4, *new_version, *frozen)
+    assert "safeguards that the deployed stacks lack: deployment.freeze" in " ".join(said.split())
 
 
 def what_is_not_deployed(stage: Stage) -> None:
