@@ -218,7 +218,9 @@ _DEPLOY = (
         memory=_SNAPSHOT_MEMORY,
     ),
     FunctionSpec(
-        RUN_PRE_DEPLOY, (Need.LIST_DEPLOYMENTS, *_READ_ALARMS, *_UPDATE_OWNER), timeout_seconds=890
+        RUN_PRE_DEPLOY,
+        (Need.LIST_DEPLOYMENTS, *_READ_ALARMS, *_UPDATE_OWNER, "states:ListExecutions"),
+        timeout_seconds=890,
     ),
     FunctionSpec(
         "CreateDeployment",

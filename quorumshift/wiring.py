@@ -438,6 +438,7 @@ class Wiring:
             functions=LambdaCheckFunctions(partial(self.client, "lambda")),
             deployments=self.deployments,
             alarms=self.alarms,
+            preflight=self.preflight,
             ownership=self.ownership,
             clock=self.clock,
         )

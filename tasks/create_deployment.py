@@ -19,8 +19,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     w, state = wiring(), DeployState.read(event)
     request, execution = state.request, state.execution
-    degraded = bool(request.allow_degraded)
-    w.preflight.wait_until_votes_rest(execution.id, execution.start_time, degraded=degraded)
+    w.preflight.wait_until_votes_rest(
+        execution.id, execution.start_time, supersedes=state.supersedes_handover
+    )
     revision = state.revision
     mark = mark_for(
         execution.id,
@@ -30,7 +31,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         approve=request.approval,
         was=revision.serves,
         ignored_alarms=state.ignored_alarms,
-        allows_degraded=degraded,
+        allows_degraded=state.allows_degraded,
     )
     w.ownership.begin_creation(state)
     started = w.starter.start(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.cluster.degraded import has_only_blue_voters
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, DeploymentActive
 from quorumshift.domain.execution_state import DeployState
@@ -55,4 +56,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
                 "again"
             )
         result["ignoredAlarms"] = sorted({*result.get("ignoredAlarms", ()), *w.find_blue_alarms()})
+        result["supersedesHandover"] = has_only_blue_voters(seen.observation)
     return result

@@ -134,6 +134,8 @@ class Verification:
     copies: Any = None
     """The comparison of the members' copies, if there was one; the last reason describes it."""
     ignored_alarms: tuple[str, ...] = ()
+    supersedes_handover: bool = False
+    """The request has ``allowDegraded``, and no vote has to move back to the serving tasks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -294,6 +296,11 @@ class DeployState(_State):
         """Whether the request has ``allowDegraded``."""
         request = self.known_request
         return bool(request and request.allow_degraded)
+
+    @property
+    def supersedes_handover(self) -> bool:
+        """Whether the deployment may start even though a handover is running."""
+        return self.verification is not None and self.verification.supersedes_handover
 
     @property
     def ignored_alarms(self) -> tuple[str, ...]:

@@ -20,6 +20,7 @@ from quorumshift.ports.deployments import AlarmReader, DeploymentReader
 from quorumshift.ports.system import Clock
 from quorumshift.ports.traffic import CheckFunctions
 from quorumshift.usecases.ownership import Ownership
+from quorumshift.usecases.starting import Preflight
 
 _RETRY_SECONDS = 2.0
 
@@ -33,6 +34,7 @@ class PreDeploySteps:
     functions: CheckFunctions
     deployments: DeploymentReader
     alarms: AlarmReader
+    preflight: Preflight
     ownership: Ownership
     clock: Clock
 
@@ -64,6 +66,9 @@ class PreDeploySteps:
                 f"deployment {other} is in progress; wait for it to finish or stop it, then deploy "
                 "again"
             )
+        self.preflight.wait_until_votes_rest(
+            state.execution.id, state.execution.start_time, supersedes=state.supersedes_handover
+        )
         for alarm in self.alarms.describe():
             if alarm.firing and alarm.name not in state.ignored_alarms:
                 raise DeploymentRefused(

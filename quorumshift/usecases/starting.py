@@ -32,7 +32,9 @@ class Preflight:
     handovers: Handovers
     clock: Clock
 
-    def wait_until_votes_rest(self, execution: str, since: str, *, degraded: bool = False) -> None:
+    def wait_until_votes_rest(
+        self, execution: str, since: str, *, supersedes: bool = False
+    ) -> None:
         """Wait until ``execution`` may start a deployment. If it has started one already, after
         ``since``, return at once.
 
@@ -40,14 +42,14 @@ class Preflight:
         and ``Transient`` while a handover between deployments takes longer. A handover that starts
         later sees the new deployment and does nothing.
 
-        A ``degraded`` deployment starts after one wait, because that handover may be waiting for an
+        With ``supersedes``, this returns after one wait, because the handover may be waiting for an
         old task that never starts. The handover ends when it sees the deployment.
         """
         if not self._moving() or self.deployments.of_execution(execution, since):
             return
         deadline = self.clock.now() + WAIT_SECONDS
         while moving := self._moving():
-            if not moving.startswith(RECONCILE):
+            if not (supersedes or moving.startswith(RECONCILE)):
                 raise DeploymentActive(
                     f"handover execution {moving} is still moving votes for another deployment. "
                     "Wait for it to finish (check `quorumshift status`), then deploy again. If it "
@@ -55,7 +57,7 @@ class Preflight:
                     "--allow-degraded"
                 )
             if self.clock.now() >= deadline:
-                if degraded:
+                if supersedes:
                     return
                 raise Transient(
                     f"handover execution {moving} is moving votes to the running tasks; deploy "

@@ -9,7 +9,8 @@ from tests.life.sequences import ENGINES, OPERATIONS, choose_operations, run_seq
 
 pytestmark = pytest.mark.extended
 
-SEEDS = range(10)
+SEEDS = (*range(10), 32)
+"""In seed 32, a node is lost just after a rollback, which starts a reverse handover."""
 
 
 @pytest.mark.parametrize("engine", ENGINES)

@@ -9,11 +9,12 @@ from unittest import mock
 import pytest
 
 from quorumshift.config import OwnCheck
-from quorumshift.domain.errors import ClusterUnsafe
+from quorumshift.domain.errors import ClusterUnsafe, DeploymentActive
 from quorumshift.registry import server_kind
 from tests.crash.degraded import CONDITIONS, FIX, DegradedWorld
 from tests.crash.functions import handler
-from tests.crash.scripted import B1, B2, B3, IMAGE, Scripted, Stepped
+from tests.crash.machines import HANDOVER
+from tests.crash.scripted import B1, B2, B3, DEPLOYMENT, G1, IMAGE, Scripted, Stepped
 
 pytestmark = [pytest.mark.extended, pytest.mark.parametrize("engine", ["codedeploy", "ecs"])]
 ALARMS = {"blue-hosts": "blue", "green-hosts": "green"}
@@ -261,3 +262,21 @@ def test_a_fix_with_the_override_ends_a_rollback_that_waits_for_a_lost_old_node(
         assert len(green_voters(world) & world.locked) == 3
     else:
         assert status == "RUNNING"
+
+
+@pytest.mark.parametrize("state", ["RunPreDeploy", "CreateDeployment"])
+def test_the_override_does_not_interrupt_votes_that_are_moving_back(engine, state):
+    world = Stepped(engine)
+    with world.patched():
+        world.deploy()
+        world.admit(G1, votes=True)
+        world.lock(G1)
+        world.deployment.status = "Stopped"  # without a rollback
+        world.deployment.replaced = True  # how the simulated ECS reports that
+        world.machines.start(HANDOVER, f"{DEPLOYMENT}-blue-1", "{}")
+        world.validate(**FIX)
+        world.state["execution"]["id"] += "-fix"
+        world.enter("RegisterTaskDefinition")
+        world.enter("VerifyRaft")
+        with pytest.raises(DeploymentActive, match="still moving votes"):
+            world.enter(state)

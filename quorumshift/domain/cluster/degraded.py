@@ -41,6 +41,11 @@ def is_degraded(seen: ClusterObservation, policy: Policy) -> bool:
     return assess(seen, relax_for_old_nodes(seen, policy)).decision is Decision.PROCEED
 
 
+def has_only_blue_voters(seen: ClusterObservation) -> bool:
+    """Whether every voter that still has a task belongs to the serving task set."""
+    return all(node.colour is Colour.BLUE for node in seen.voters if node.task)
+
+
 def suggest_override(text: str, seen: ClusterObservation | None, policy: Policy) -> str:
     """Append a recommendation of ``allowDegraded`` to a refusal, if the override would help."""
     # Once green votes, a missing voter may have been one of green's.
