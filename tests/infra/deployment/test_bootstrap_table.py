@@ -1,5 +1,7 @@
 """Only a service with ``raft.bootstrap_port`` has the table, and only three functions reach it."""
 
+import re
+
 import pytest
 
 from quorumshift.function_specs import FUNCTIONS
@@ -40,7 +42,7 @@ def test_three_functions_may_read_and_write_the_item():
 
 def test_without_the_key_there_is_no_table(snaketron):
     assert not bootstrap_tables(snaketron)
-    assert not rights(snaketron)
+    assert set(re.findall(r":table/[\w-]+-(\w+)", str(snaketron.resources))) == {"owner"}
 
 
 def test_the_first_tasks_start_after_their_rule_and_the_table_even_without_reconcile():
