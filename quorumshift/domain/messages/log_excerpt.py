@@ -1,0 +1,18 @@
+"""Shortens a log to fit in an error message."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+
+def keep_last_lines(lines: Sequence[str], max_characters: int) -> str:
+    """Join as many of the last lines as fit. Each line is cut to a quarter of ``max_characters``,
+    so that one long line can't displace all the others."""
+    width = max_characters // 4
+    kept: list[str] = []
+    for line in reversed(lines):
+        shortened = line if len(line) <= width else line[: width - 1] + "…"
+        if len("\n".join([shortened, *kept])) > max_characters:
+            break
+        kept.insert(0, shortened)
+    return "\n".join(kept)
