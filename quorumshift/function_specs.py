@@ -25,7 +25,14 @@ from quorumshift.names import (
     Names,
     module,
 )
-from quorumshift.states import OBSERVE, REPAIR, RUN_PRE_DEPLOY, SAVE_SNAPSHOT, STATES
+from quorumshift.states import (
+    OBSERVE,
+    REPAIR,
+    RUN_COMMAND_STEP,
+    RUN_PRE_DEPLOY,
+    SAVE_SNAPSHOT,
+    STATES,
+)
 
 if TYPE_CHECKING:
     from quorumshift.config import Configuration
@@ -222,6 +229,7 @@ _DEPLOY = (
         (Need.LIST_DEPLOYMENTS, *_READ_ALARMS, *_UPDATE_OWNER, "states:ListExecutions"),
         timeout_seconds=890,
     ),
+    FunctionSpec(RUN_COMMAND_STEP, timeout_seconds=110),  # its actions are in COMMAND_STEPS
     FunctionSpec(
         "CreateDeployment",
         (
@@ -432,6 +440,20 @@ _ANALYSE = ("cloudwatch:GetMetricData", *_MEASURE_TRAFFIC, *WRITE_EVIDENCE)
 POLL = "PollDeployment"
 COMPARE_METRICS = {POLL: _ANALYSE}
 """Function → its further actions if the team's checks compare metrics."""
+COMMAND_STEPS = {
+    "ClaimService": ("ecs:DescribeTasks", "ecs:ListTasks"),
+    RUN_COMMAND_STEP: (
+        *_UPDATE_OWNER,
+        "ecs:DescribeServices",
+        "ecs:DescribeTaskDefinition",
+        "ecs:DescribeTasks",
+        "ecs:ListTaskDefinitions",
+        "ecs:RegisterTaskDefinition",
+        "iam:PassRole",
+    ),
+}
+"""Each function's additional actions if a pre-deploy step has a command. See also
+``infra/permissions/command_steps.py``."""
 _BOOTSTRAP = ("dynamodb:GetItem", "dynamodb:PutItem")
 _NOTIFY_ONCE = ("logs:CreateLogStream", "logs:GetLogEvents")
 BOOTSTRAP = {

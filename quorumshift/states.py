@@ -59,6 +59,7 @@ VERIFY_RAFT = "VerifyRaft"
 SAVE_SNAPSHOT = "SaveSnapshot"
 """Its function alone may write into the bucket for snapshots."""
 RUN_PRE_DEPLOY = "RunPreDeploy"
+RUN_COMMAND_STEP = "RunCommandStep"
 CREATE_DEPLOYMENT = "CreateDeployment"
 """Nobody knows whether a deployment exists while this state is at work."""
 NOTIFY_STARTED = "NotifyStarted"
@@ -80,6 +81,7 @@ _ROOM = "Deployment before"
 _BUILD = "Build"
 _REVISION = "Task definition"
 _BEFORE = "Raft cluster before"
+_STEPS = "Pre-deploy steps"
 _ROLLBACK = "Rollback"
 _AFTER = "Raft cluster after"
 _END = "End"
@@ -207,9 +209,34 @@ DEPLOY = (
     State(
         RUN_PRE_DEPLOY,
         StateType.TASK,
-        "Runs each pre-deploy step once, for example a database migration. If a step fails or "
-        "times out, nothing is deployed.",
-        "Pre-deploy steps",
+        "Invokes each pre-deploy function once, up to the next step that has a command. If a step "
+        "fails or times out, nothing is deployed.",
+        _STEPS,
+    ),
+    State("CommandStepOrNot", StateType.CHOICE, "Does any pre-deploy step have a command?", _STEPS),
+    State(
+        RUN_COMMAND_STEP,
+        StateType.TASK,
+        "Starts the next pre-deploy command, such as a database migration, as a one-off task of "
+        "the new revision. A retry reuses the task from the earlier attempt.",
+        _STEPS,
+        repeats=True,
+    ),
+    State(
+        "IsCommandStepRunning",
+        StateType.CHOICE,
+        "Is the task still running, has its step passed, or have all the steps passed?",
+        _STEPS,
+    ),
+    State("WaitForCommandStep", StateType.WAIT, "Waits until the next poll of the task.", _STEPS),
+    State(
+        "PollCommandStep",
+        StateType.TASK,
+        "Polls the task, and stops it if it times out. If the command fails, nothing is deployed, "
+        "and the execution fails with the reason and the end of the log.",
+        _STEPS,
+        repeats=True,
+        function=RUN_COMMAND_STEP,
     ),
     State(
         CREATE_DEPLOYMENT,

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecr import EcrImages
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
     from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
+    from quorumshift.adapters.aws.ecs.step_tasks import EcsStepTasks
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
     from quorumshift.adapters.aws.listeners import ProductionListener
     from quorumshift.adapters.aws.logs import TaskLogs
@@ -56,6 +57,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.approvals import ApprovalGate, Approver
     from quorumshift.usecases.blue_repair import BlueRepair
     from quorumshift.usecases.bootstrap import Bootstrapper
+    from quorumshift.usecases.command_steps import CommandSteps
     from quorumshift.usecases.ending import Finalizer, TrafficMeter
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.hook_checks import HookChecks
@@ -444,15 +446,46 @@ class Wiring:
         )
 
     @cached_property
+    def command_steps(self) -> CommandSteps:
+        from quorumshift.usecases.command_steps import CommandSteps
+
+        steps = tuple(check for check in self.settings.checks if check.is_pre_deploy)
+        return CommandSteps(steps, self._step_tasks, self.ownership, self.clock)
+
+    @property
+    def _step_tasks(self) -> EcsStepTasks:
+        from quorumshift.adapters.aws.ecs.step_tasks import EcsStepTasks
+
+        settings = self.settings
+        return EcsStepTasks(
+            self.client("ecs"),
+            self.client("logs"),
+            settings.cluster,
+            settings.service,
+            settings.family,
+            settings.container,
+            raft_ports=(settings.raft_port, settings.raft_peer_port),
+        )
+
+    @cached_property
     def ownership(self) -> Ownership:
         from quorumshift.adapters.aws.table import DynamoTable
+        from quorumshift.config.checks import list_command_timeouts
         from quorumshift.config.settings import owner_table
+        from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
         from quorumshift.usecases.ownership import Ownership
 
         table = DynamoTable(
             self.client("dynamodb", _TABLE_SECONDS), owner_table(self.settings.store)
         )
-        return Ownership(table, self.executions.is_running, self.deployments, self.clock)
+        return Ownership(
+            table,
+            self.executions.is_running,
+            self.deployments,
+            self.clock,
+            list_step_tasks=lambda: self._step_tasks.list_unfinished(),
+            wait_seconds=LONGEST_STEPS_SECONDS + sum(list_command_timeouts(self.settings.checks)),
+        )
 
     @cached_property
     def executions(self) -> StepFunctionsExecutions:

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.config.checks import analysis_minutes
+from quorumshift.config.checks import analysis_minutes, list_command_timeouts
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.budgets import (
     EVENTS_PER_POLL,
     EVENTS_PER_RETRIED_POLL,
     ROOM_SECONDS,
+    list_pre_deploy_loops,
     no_failed_polls,
     pace,
 )
-from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
 from quorumshift.domain.errors import DeploymentsFrozen
+from quorumshift.domain.execution_state import CommandStep
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import (
     BUILD_DEADLINE_SECONDS,
@@ -30,7 +31,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """``{"input", "execution": {"id", "name", "startTime"}}`` → ``{"request", "execution",
     "timing", "missed", "missedOfRollback"}``; ``"skipped"``: why it ends here, if another
     deployment is in progress or nothing new is deployed now, and the request asked for that;
-    ``"preDeploy"``, if there are pre-deploy steps to run; and
+    ``"preDeploy"``, if there are pre-deploy steps to run; ``"commandStep"``, if any is a task; and
     ``"snapshot"``, if one must be saved. Raises ``InvalidRequest`` and ``DeploymentsFrozen``."""
     w = wiring()
     settings = w.settings
@@ -61,9 +62,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     build = BUILD_DEADLINE_SECONDS if request.source else 0
     room = ROOM_SECONDS if request.when_busy == REPLACE else 0
     steps = request.runs_pre_deploy and any(check.is_pre_deploy for check in settings.checks)
-    other_steps = LONGEST_STEPS_SECONDS if steps else 0
+    commands = list_command_timeouts(settings.checks)
     loops = (
-        *((seconds, EVENTS_PER_RETRIED_POLL) for seconds in (other_steps, room, build) if seconds),
+        *(list_pre_deploy_loops(commands) if steps else ()),
+        *((seconds, EVENTS_PER_RETRIED_POLL) for seconds in (room, build) if seconds),
         (deadline, EVENTS_PER_POLL),
         (deadline, EVENTS_PER_POLL),  # of the rollback
     )
@@ -74,6 +76,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         **({"skipped": skipped} if skipped else {}),
         **({"snapshot": True} if settings.snapshots and not request.skip_snapshot else {}),
         **({"preDeploy": True} if steps else {}),
+        **({"commandStep": to_json(CommandStep())} if steps and commands else {}),
         **({"overrodeFreeze": overrode_freeze} if request.override_freeze else {}),
         "timing": {
             "pollSeconds": poll,

@@ -68,7 +68,7 @@ OWN = {
     "alarms.own": ["orders-errors"],
     "checks": [
         {"name": "smoke", "function": "orders-smoke:live"},
-        {"name": "cart", "path": "/cart"},
+        {"name": "schema", "when": "pre-deploy", "command": ["/app", "migrate"]},
         {"name": "prices", "function": "arn:aws:lambda:us-east-1:123456789012:function:prices"},
         {"name": "time", "holds": "green.t < blue.t", "metrics": {"t": "Orders Time p99"}},
         {"name": "migrate", "when": "pre-deploy", "function": "migrate"},

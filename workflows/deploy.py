@@ -96,6 +96,11 @@ def _states_of_deployment() -> tuple[Any, ...]:
         sdk.poll_with_retries("PollOtherSteps", "$.claim", seconds=POLL_SECONDS),
         sdk.choice("PreDeployOrNot"),
         sdk.task_at_most_once("RunPreDeploy", "$.preDeployResults", seconds=SETTLE_SECONDS),
+        sdk.choice("CommandStepOrNot"),
+        sdk.task("RunCommandStep", "$.commandStep", seconds=POLL_SECONDS),
+        sdk.choice("IsCommandStepRunning"),
+        sdk.wait("WaitForCommandStep", "$.timing.pollSeconds"),
+        sdk.poll_with_retries("PollCommandStep", "$.commandStep", seconds=POLL_SECONDS),
         sdk.notify("NotifyStarted"),
         sdk.wait_for_event("WaitForDeployment", "$.timing.pollSeconds"),
         sdk.wait("PauseForDeployment", "$.timing.pollSeconds"),
@@ -173,11 +178,19 @@ def _claim_service(machine: sdk.Machine) -> None:
 
 
 def _run_pre_deploy_steps(machine: sdk.Machine) -> None:
+    """Alternate between function steps and command steps until all have passed."""
     machine.when_present("PreDeployOrNot", "$.preDeploy", "RunPreDeploy")
     machine.otherwise("PreDeployOrNot", "CreateDeployment")
-    machine.chain("RunPreDeploy", "CreateDeployment")
+    machine.chain("RunPreDeploy", "CommandStepOrNot")
+    machine.when_present("CommandStepOrNot", "$.commandStep", "RunCommandStep")
+    machine.otherwise("CommandStepOrNot", "CreateDeployment")
+    machine.chain("RunCommandStep", "IsCommandStepRunning")
+    machine.when("IsCommandStepRunning", "$.commandStep.status", "running", "WaitForCommandStep")
+    machine.when("IsCommandStepRunning", "$.commandStep.status", "allPassed", "CreateDeployment")
+    machine.otherwise("IsCommandStepRunning", "RunPreDeploy")
+    machine.chain("WaitForCommandStep", "PollCommandStep", "IsCommandStepRunning")
     machine.catch_busy(("RunPreDeploy",), "SkipOrFail")
-    machine.catch(("RunPreDeploy",), "NotifyFailed")
+    machine.catch(("RunPreDeploy", "RunCommandStep", "PollCommandStep"), "NotifyFailed")
 
 
 def _follow_deployment(machine: sdk.Machine) -> None:

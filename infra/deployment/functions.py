@@ -20,6 +20,7 @@ from infra.deployment.engine import EngineResources
 from infra.deployment.image_build import registry as image_registry
 from infra.packaging.packages import DATABASE_CA, Artifacts
 from infra.permissions.actions import NETWORK_INTERFACES, TRACING
+from infra.permissions.command_steps import allow_step_tasks
 from infra.permissions.grants import (
     Arns,
     Grants,
@@ -39,6 +40,7 @@ from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.domain.recovery.retention import DAILY
 from quorumshift.function_specs import (
     BOOTSTRAP,
+    COMMAND_STEPS,
     COMPARE_METRICS,
     END_THE_LEADER,
     LONGEST_SECONDS,
@@ -58,7 +60,7 @@ from quorumshift.names import (
     WATCHDOG,
     Names,
 )
-from quorumshift.states import RUN_PRE_DEPLOY, SAVE_SNAPSHOT
+from quorumshift.states import RUN_COMMAND_STEP, RUN_PRE_DEPLOY, SAVE_SNAPSHOT
 
 _RUNTIME = lambda_.Runtime.PYTHON_3_12
 _ARCHITECTURES = {"arm64": lambda_.Architecture.ARM_64, "x86_64": lambda_.Architecture.X86_64}
@@ -265,6 +267,8 @@ class Functions(Construct):
         if functions and spec.name in (*self._engine.run_checks, RUN_PRE_DEPLOY):
             asked = [arns.own_function(one) for one in functions]
             statements.append(allow("lambda:InvokeFunction", *asked))
+        if spec.name == RUN_COMMAND_STEP and configuration.has_command_steps:
+            statements += allow_step_tasks(arns)
         if spec.name in self._engine.async_hooks:
             statements.append(allow("lambda:InvokeFunction", *map(arns.function, (WAKE, WATCHDOG))))
         return statements
@@ -291,6 +295,7 @@ def _extra_actions(
         (True, of_engine),
         (configuration.checks, dict.fromkeys(engine.run_checks, WRITE_EVIDENCE)),
         (configuration.compares_metrics, COMPARE_METRICS),
+        (configuration.has_command_steps, COMMAND_STEPS),
         (TRANSFER in configuration.raft.without, END_THE_LEADER),
         (configuration.raft.bootstrap_port, BOOTSTRAP),
     ):

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import OPTIONAL_PATH, key, keyword
+from quorumshift.config.keys import COMMAND, OPTIONAL_PATH, key, keyword
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -15,20 +15,24 @@ if TYPE_CHECKING:
 
 _MOST_CHECKS = 5
 MOST_CHARACTERS = 1300
-"""The limit for all paths, functions, conditions and metrics: Lambda takes 4 KB of variables."""
+"""The limit for all paths, functions, commands, conditions and metrics, because
+Lambda takes 4 KB of variables."""
 _MOST_SECONDS = 60
 """The limit for all checks together: the function that runs them has less than two minutes."""
 PRE_DEPLOY = "pre-deploy"
 _MOST_PRE_DEPLOY_SECONDS = 780
-"""The limit for all pre-deploy steps together: they share one Lambda invocation of 15 minutes."""
+"""The limit for all function steps together: they share one Lambda invocation of 15 minutes."""
+MAX_COMMAND_SECONDS = 8 * 3600
+"""The limit for all command steps together, so that they fit in the execution's timeout."""
+_DEFAULT_COMMAND_SECONDS = 3600
 _FUNCTION = r"[A-Za-z0-9_-]{1,64}(:[A-Za-z0-9_-]{1,128})?"
 
 
 @dataclass(frozen=True, slots=True)
 class OwnCheck:
     """``[[checks]]``: up to five custom checks for a new version. Each check requests a ``path``,
-    invokes a Lambda ``function``, or evaluates a metric condition (``holds``). See
-    docs/reference/checks.md for examples."""
+    invokes a Lambda ``function``, runs a ``command``, or evaluates a metric condition (``holds``).
+    See docs/reference/checks.md for examples."""
 
     name: str = key(
         pattern=r"[A-Za-z0-9][A-Za-z0-9 ._-]{0,39}",
@@ -47,10 +51,10 @@ class OwnCheck:
     )
     """The Lambda function to invoke. It receives a JSON event that describes the deployment, and
     returns ``{"ok": true}`` to pass."""
-    seconds: int = key(10, least=1, most=_MOST_PRE_DEPLOY_SECONDS)
+    seconds: int = key(10, least=1, most=MAX_COMMAND_SECONDS)
     """The timeout, including retries. The timeouts of all path and function checks can total at
-    most 60 seconds. Pre-deploy steps (see ``when``) have a separate limit of 780 seconds in
-    total."""
+    most 60 seconds. Pre-deploy steps (see ``when``) have separate totals: 780 seconds for
+    functions, and 28,800 for commands. For a ``command``, the default is 3,600."""
     holds: str = key("", pattern=r".{0,300}", allowed="one line of up to 300 characters")
     """A condition on ``metrics`` that must be true, for example ``green.time <= 1.5 * blue.time``.
     It's evaluated for each minute of data."""
@@ -62,8 +66,11 @@ class OwnCheck:
     """The check passes once the ``holds`` condition has been true for this many consecutive
     minutes, and fails once it has been false for as many."""
     when: str = keyword("", pattern=f"|{PRE_DEPLOY}", allowed=f"{PRE_DEPLOY}, or empty")
-    """Set this to ``pre-deploy`` to invoke ``function`` once before any new task starts, for
-    example to migrate a database. Only blue/green deployments support it."""
+    """Set this to ``pre-deploy`` to run ``function`` or ``command`` once before any new node
+    starts, for example to migrate a database. Only blue/green deployments support it."""
+    command: tuple[str, ...] = keyword((), **COMMAND)
+    """The command that a pre-deploy step runs as a one-off task of the new revision, for example
+    ``["/app/server", "migrate"]``. It replaces the image's ``ENTRYPOINT`` and ``CMD``."""
 
     @property
     def is_pre_deploy(self) -> bool:
@@ -79,6 +86,18 @@ def analysis_minutes(checks: tuple[OwnCheck, ...]) -> int:
     return max((own.minutes + LATE_MINUTES for own in checks if own.holds), default=0)
 
 
+def list_command_timeouts(checks: tuple[OwnCheck, ...]) -> list[int]:
+    """Return the timeout of each pre-deploy step that runs as an ECS task, in seconds."""
+    return [step.seconds for step in checks if step.command]
+
+
+def add_default_timeout(table: Any) -> Any:
+    """Give an unvalidated ``[[checks]]`` entry its longer default timeout if it has a command."""
+    if isinstance(table, dict) and table.get("command"):
+        return {"seconds": _DEFAULT_COMMAND_SECONDS, **table}
+    return table
+
+
 def function_name(function: str) -> str:
     """Return the name of a function that is given by its name or its ARN, without the alias."""
     return function.rpartition(":function:")[2].partition(":")[0]
@@ -86,7 +105,8 @@ def function_name(function: str) -> str:
 
 def length_of(own: OwnCheck) -> int:
     """Return how many of ``MOST_CHARACTERS`` a check takes."""
-    return len(json.dumps([own.path + own.function + own.holds + own.when, dict(own.metrics)]))
+    text = own.path + own.function + own.holds + own.when
+    return len(json.dumps([text, dict(own.metrics), *own.command]))
 
 
 def check(configuration: Configuration, origin: Origin) -> None:
@@ -95,13 +115,16 @@ def check(configuration: Configuration, origin: Origin) -> None:
     names = [own.name for own in checks]
     for number, own in enumerate(checks, 1):
         where = f"checks[{number}]"
-        if sum(map(bool, (own.path, own.function, own.holds))) != 1:
-            origin.refuse(where, "must set exactly one of `path`, `function` or `holds`")
-        if own.is_pre_deploy and not own.function:
+        if sum(map(bool, (own.path, own.function, own.holds, own.command))) != 1:
+            origin.refuse(where, "must set exactly one of `path`, `function`, `command` or `holds`")
+        if own.is_pre_deploy and not (own.function or own.command):
             origin.refuse(
                 f"{where}.when",
-                "requires `function`, because a pre-deploy step runs before any new task exists",
+                "requires `function` or `command`, because a pre-deploy step runs before any new "
+                "node exists",
             )
+        if own.command:
+            _check_command(own, f"{where}.command", origin)
         if own.status and not own.path:
             origin.refuse(
                 f"{where}.status", "requires `path`, because only HTTP checks return a status code"
@@ -121,15 +144,27 @@ def check(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("checks", f"{problem}, to fit in a Lambda function's environment variables")
 
 
+def _check_command(step: OwnCheck, where: str, origin: Origin) -> None:
+    if not step.is_pre_deploy:
+        origin.refuse(where, f'requires when = "{PRE_DEPLOY}"')
+    if len(step.command[0].split()) != 1:
+        origin.refuse(
+            where,
+            "must list the program and each argument separately. To use a shell, write "
+            '["sh", "-c", "…"]',
+        )
+
+
 def _check_timeouts(checks: tuple[OwnCheck, ...], origin: Origin) -> None:
-    for when, kind, limit in (
-        ("", "checks", _MOST_SECONDS),
-        (PRE_DEPLOY, "pre-deploy steps", _MOST_PRE_DEPLOY_SECONDS),
+    for when, has_command, kind, limit in (
+        ("", False, "checks", _MOST_SECONDS),
+        (PRE_DEPLOY, False, "pre-deploy functions", _MOST_PRE_DEPLOY_SECONDS),
+        (PRE_DEPLOY, True, "pre-deploy commands", MAX_COMMAND_SECONDS),
     ):
         timeouts = {
             number: own.seconds
             for number, own in enumerate(checks, 1)
-            if own.when == when and not own.holds
+            if own.when == when and bool(own.command) == has_command and not own.holds
         }
         if (total := sum(timeouts.values())) > limit:
             problem = (

@@ -185,6 +185,11 @@ class Configuration:
         """The functions that the team's own checks name, each once: names or ARNs."""
         return tuple(dict.fromkeys(one.function for one in self.checks if one.function))
 
+    @property
+    def has_command_steps(self) -> bool:
+        """Whether any pre-deploy step runs as an ECS task."""
+        return any(check.command for check in self.checks)
+
     def check_functions(self, *, pre_deploy: bool) -> tuple[str, ...]:
         """Return the functions of either the pre-deploy steps or the other checks."""
         chosen = (one.function for one in self.checks if one.is_pre_deploy == pre_deploy)

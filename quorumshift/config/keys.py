@@ -39,6 +39,12 @@ PEER_PORT = 2380
 PORT = {"least": 1, "most": 65535}
 _PATH = r"/[A-Za-z0-9._~/:@+,;=%-]*(\?[A-Za-z0-9._~/:@+,;=&%-]+)?"
 PATH = {"pattern": _PATH, "allowed": "a path that starts with /, with an optional query string"}
+COMMAND = {
+    "pattern": r"[^\x00]*",
+    "allowed": "one of the command's arguments, with no shell expansion",
+    "repeats": True,
+    "verbatim": True,
+}
 OPTIONAL_PATH = {"pattern": f"|{_PATH}", "allowed": f"{PATH['allowed']}, or empty"}
 
 

@@ -109,8 +109,9 @@ def as_stored(configuration: Configuration) -> str:
     if not configuration.notifications.topic:
         del tables["notifications"]["topic"]  # 0.4.0 would refuse it
     for check in tables["checks"]:
-        if not check["when"]:  # the 0.4.0 CLI rejects a stored configuration with an unknown key
-            del check["when"]
+        for name in ("when", "command"):
+            if not check[name]:  # the 0.4.0 CLI rejects a stored configuration with an unknown key
+                del check[name]
     return json.dumps({KEY: FORMAT, **tables}, separators=(",", ":"))
 
 
@@ -204,7 +205,9 @@ def _chosen(tables: dict[str, Any], table: str) -> str:
 
 
 def _add_defaults(tables: dict[str, Any]) -> None:
-    """Add the defaults of the selected server kind and engine. The reader reports any mistake."""
+    """Add the defaults that depend on other keys. The reader reports any mistake."""
+    if isinstance(tables.get("checks"), list):
+        tables["checks"] = [checks.add_default_timeout(table) for table in tables["checks"]]
     for dotted, value in _own_defaults(tables).items():
         section, name = dotted.split(".")
         if isinstance(tables.setdefault(section, {}), dict):

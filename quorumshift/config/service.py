@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from quorumshift.config import choices
 from quorumshift.config.keys import (
     ARCHITECTURES,
+    COMMAND,
     OPTIONAL_PATH,
     PATH,
     PORT,
@@ -46,12 +47,6 @@ _IN_ECR = re.compile(r"\d{12}\.dkr[.-]ecr[^/]*\.(?:amazonaws\.com(?:\.cn)?|on\.a
 _NAME = {
     "pattern": r"[a-z][a-z0-9-]{0,23}[a-z0-9]",
     "allowed": "2 to 25 characters from a-z, 0-9 and -, starting with a letter",
-}
-_COMMAND = {
-    "pattern": r"[^\x00]*",
-    "allowed": "one of the command's arguments, with no shell expansion",
-    "repeats": True,
-    "verbatim": True,
 }
 _GIVEN_NAME = {
     "pattern": "|[A-Za-z0-9_-]{1,100}",
@@ -103,7 +98,7 @@ class Service:
     must not depend on the cluster having a quorum, or on this node being the leader. Unless you set
     ``health_command``, the ECS container health check also requests this path, using ``curl``
     inside the container."""
-    health_command: tuple[str, ...] = keyword((), **_COMMAND)
+    health_command: tuple[str, ...] = keyword((), **COMMAND)
     """The container health check command, for an image that has no shell or no ``curl``. For
     example, ``["/app/server", "health"]``. The command must succeed even when the cluster has no
     quorum."""
@@ -131,7 +126,7 @@ class Service:
     architecture: str = keyword(ARCHITECTURES[0], **one_of(ARCHITECTURES))
     """The CPU architecture of the tasks, and of the CodeBuild environment that builds their
     image."""
-    command: tuple[str, ...] = keyword((), **_COMMAND)
+    command: tuple[str, ...] = keyword((), **COMMAND)
     """Overrides the image's ``CMD``, but not its ``ENTRYPOINT``."""
     image_tag: str = key("v1", pattern=r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", allowed="an image tag")
     """The image tag that the service starts with. If you change it and update the stacks, the next
@@ -330,7 +325,7 @@ class Cluster:
 class Rehearsal:
     """``[rehearsal]``: settings that only ``quorumshift rehearse`` uses."""
 
-    command: tuple[str, ...] = key((), **_COMMAND)
+    command: tuple[str, ...] = key((), **COMMAND)
     """The command that a rehearsal runs on your machine for each simulated task, for example
     ``["python", "server.py"]``."""
 

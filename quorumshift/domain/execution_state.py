@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from quorumshift.domain.data import from_json, from_partial_json, stored_as, table
@@ -109,11 +110,34 @@ class RevisionChange:
 class Claim:
     """The result of ``ClaimService``. ``owns``: the execution became the service's owner.
     ``waits_for``: the name of another execution whose pre-deploy steps may still be running, or
-    empty. ``until``: when those steps will certainly have ended, in epoch seconds."""
+    empty. ``task``: the ARN of its unfinished ECS task, if it has one. ``until``: when the wait
+    ends, in epoch seconds."""
 
     owns: bool = False
     waits_for: str = ""
     until: float = 0.0
+    task: str = ""
+
+
+class CommandStatus(StrEnum):
+    """The progress of the command steps. ``PASSED`` refers to one step, and others may follow."""
+
+    PENDING = "pending"
+    RUNNING = "running"
+    PASSED = "passed"
+    ALL_PASSED = "allPassed"
+
+
+@dataclass(frozen=True, slots=True)
+class CommandStep:
+    """The result of ``RunCommandStep``: the pre-deploy step with this ``name`` runs as ``task`` (an
+    ARN). It times out ``seconds`` after ``started``, which is in epoch seconds."""
+
+    status: CommandStatus = CommandStatus.PENDING
+    name: str = ""
+    task: str = ""
+    started: float = 0.0
+    seconds: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -249,6 +273,7 @@ class DeployState(_State):
     saved: SavedSnapshot | None = None
     pre_deploy: bool = False
     pre_deploy_results: Mapping[str, str] | None = None
+    command_step: CommandStep | None = None
     deployment: DeploymentRef = field(default_factory=DeploymentRef)
     woken: Wait = field(default_factory=Wait)
     observation: Evidence = field(default_factory=Evidence)
@@ -327,13 +352,32 @@ class DeployState(_State):
     @property
     def awaits_pre_deploy(self) -> bool:
         """Whether there are pre-deploy steps that haven't all passed yet."""
+        if self.command_step:
+            return self.command_step.status is not CommandStatus.ALL_PASSED
         return self.pre_deploy and self.pre_deploy_results is None
+
+    @property
+    def passed_steps(self) -> dict[str, str]:
+        """The message of each pre-deploy step that has passed, by name."""
+        passed = dict(self.pre_deploy_results or {})
+        step = self.command_step
+        if step and step.status is CommandStatus.PASSED:
+            passed[step.name] = f"task {step.task.rpartition('/')[2]} exited with code 0"
+        return passed
+
+    @property
+    def running_step_task(self) -> str:
+        """The ARN of the pre-deploy task that was running at the last poll, or empty."""
+        step = self.command_step
+        return step.task if step and step.status is CommandStatus.RUNNING else ""
 
     @property
     def may_have_run_pre_deploy(self) -> bool:
         """Whether a pre-deploy step may have changed something, even without a deployment."""
         if not self.awaits_pre_deploy:
             return bool(self.pre_deploy_results)
+        if self.pre_deploy_results is not None:  # the execution has reached RunCommandStep
+            return True
         refusals = ("DeploymentActive", "DeploymentRefused", "StoppedForAnother", "Transient")
         refused = self.failure is not None and self.failure.name in refusals
         return self.verification is not None and not self.saving_snapshot and not refused

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from quorumshift.domain.data import table
+from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.text import pass_or_fail
 from quorumshift.report.reading import (
     Document,
@@ -97,6 +98,11 @@ def _prepared(document: Document) -> Iterator[Finding]:
             f"waiting for the pre-deploy steps of execution {other} to end, which they will by "
             f"{until:%H:%M} UTC"
         )
+        if task := claim.get("task"):
+            text = (
+                f"waiting for an earlier pre-deploy task to end, until {until:%H:%M} UTC at the "
+                f"latest. To stop it, run `{format_stop_command(task)}`"
+            )
         yield Finding("deployment", "claim", text, dict(claim))
     room = table(document, "room")
     if room.get("deployment"):
@@ -119,6 +125,11 @@ def _prepared(document: Document) -> Iterator[Finding]:
     for name, reason in table(document, "preDeployResults").items():
         text = f"pre-deploy step {name}: {pass_or_fail(passed=True)}. {reason}"
         yield Finding("check", f"pre-deploy {name}", text, {"name": name, "passed": True})
+    step = table(document, "commandStep")
+    if step.get("task"):
+        task = step["task"].rpartition("/")[2]
+        text = f"pre-deploy step {step['name']}: started task {task} (timeout: {step['seconds']} s)"
+        yield Finding("deployment", f"task of {step['name']}", text, dict(step))
     deployment = table(document, "deployment")
     if deployment.get("id"):
         how = ("created by an earlier attempt") if deployment.get("adopted") else "created"

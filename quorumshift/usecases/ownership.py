@@ -20,6 +20,7 @@ from quorumshift.domain.deployment.ownership import (
     require_ownership,
     take_ownership,
 )
+from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.errors import DeploymentActive, StoppedForAnother, Transient
 from quorumshift.domain.execution_state import Claim, DeployState
 from quorumshift.domain.request.request import REPLACE
@@ -40,12 +41,16 @@ class Ownership:
 
     ``is_running``: takes an execution's ARN. An execution without a claim isn't checked: it's a
     guard's, it began before an upgrade, or it's a rollback that couldn't reach the table.
+    ``list_step_tasks``: returns the ARNs of the unfinished pre-deploy tasks.
+    ``wait_seconds``: how long an execution waits for such a task.
     """
 
     table: Table
     is_running: Callable[[str], bool]
     deployments: DeploymentReader
     clock: Clock
+    list_step_tasks: Callable[[], list[str]]
+    wait_seconds: int
 
     def claim(self, state: DeployState) -> Claim:
         """Make the execution the owner, or check that it still is, and report what it must wait
@@ -60,9 +65,7 @@ class Ownership:
             while owner.creation.blocks(execution, self.clock.now()):
                 self.clock.sleep(PAUSE)
                 owner = self._read_as_owner(execution)
-            if state.pre_deploy and owner.steps.blocks(execution, self.clock.now()):
-                return Claim(True, execution_name(owner.steps.execution), owner.steps.until)
-            return Claim(owns=True)
+            return self._find_other_steps(owner, state) if state.pre_deploy else Claim(owns=True)
         return Claim()
 
     def check_during_build(self, state: DeployState) -> None:
@@ -132,6 +135,22 @@ class Ownership:
             self._update(end)
         except Transient as error:
             logger.warning("Could not record that the deployment exists: %s", error)
+
+    def _find_other_steps(self, owner: Owner, state: DeployState) -> Claim:
+        """Return a claim that names any earlier pre-deploy steps that may still be running."""
+        other = execution_name(owner.steps.execution) or "(unknown)"
+        now = self.clock.now()
+        if state.command_step and (tasks := self.list_step_tasks()):
+            started = datetime.fromisoformat(state.execution.start_time).timestamp()
+            if now >= started + self.wait_seconds:
+                raise DeploymentActive(
+                    "an earlier pre-deploy task is still running. Wait for it to finish or stop it "
+                    f"(`{format_stop_command(tasks[0])}`), then deploy again"
+                )
+            return Claim(True, other, started + self.wait_seconds, tasks[0])
+        if owner.steps.blocks(state.execution.id, now):
+            return Claim(True, other, owner.steps.until)
+        return Claim(owns=True)
 
     def _take(self, owner: Owner, state: DeployState) -> Owner:
         execution, request = state.execution, state.request

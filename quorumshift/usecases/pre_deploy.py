@@ -1,7 +1,8 @@
-"""Runs pre-deploy steps: one-off functions, such as migrations, that precede any new task."""
+"""Runs the pre-deploy steps that invoke a function. ``command_steps.py`` runs the others."""
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -39,12 +40,20 @@ class PreDeploySteps:
     clock: Clock
 
     def run(self, state: DeployState) -> dict[str, str]:
-        """Run the steps in order, and return the message of each by name.
+        """Run the remaining steps up to the next command step. Return the message of every step
+        that has passed so far, by name.
 
         Raises ``PreDeployFailed`` for the first step that fails. ``Transient`` is only raised
         before the first step, so the state machine can retry it without repeating a step.
         """
-        self._require_deployable(state)
+        self._require_command_states(state)
+        if state.pre_deploy_results is None:
+            self._require_deployable(state)
+        passed = state.passed_steps
+        remaining = (step for step in self.steps if step.name not in passed)
+        steps = list(itertools.takewhile(lambda step: step.function, remaining))
+        if not steps:
+            return passed
         event = {
             "service": self.service,
             "stage": PRE_DEPLOY,
@@ -53,11 +62,21 @@ class PreDeploySteps:
             "previousTaskDefinition": state.revision.old.rpartition("/")[2],
             "image": state.revision.image,
         }
-        longest = sum(step.seconds for step in self.steps) + LAMBDA_LIMIT_SECONDS
+        longest = sum(step.seconds for step in steps) + LAMBDA_LIMIT_SECONDS
         self.ownership.begin_steps(state, until=self.clock.now() + longest)
-        messages = {step.name: self._run_step(step, event, state) for step in self.steps}
+        messages = {step.name: self._run_step(step, event, state) for step in steps}
         self.ownership.end_steps(state)
-        return messages
+        return passed | messages
+
+    def _require_command_states(self, state: DeployState) -> None:
+        """An execution that started before a stack update could skip a new command step. Only
+        executions of older state machines get this far without a claim."""
+        has_commands = any(step.command for step in self.steps)
+        if has_commands and not (state.command_step and state.claim.owns):
+            raise DeploymentRefused(
+                "a stack update added a pre-deploy command after this execution started. Deploy "
+                "again to run it"
+            )
 
     def _require_deployable(self, state: DeployState) -> None:
         """Don't run a migration for a deployment that would be rejected or rolled back at once."""

@@ -15,8 +15,10 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.approval import is_final, may_be_final
 from quorumshift.domain.deployment.marks import StopRequest, unread_text
 from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, may_have_deployment
+from quorumshift.domain.messages.failure import STEPS_CONTINUE
 from quorumshift.ports.deployments import Deployments, Evidence, Executions
 from quorumshift.ports.system import Clock
 from quorumshift.states import CREATE_DEPLOYMENT
@@ -100,18 +102,21 @@ class DeploymentStopper:
         if (deployment := self._deployment(execution)) is not None:
             return self._stop(deployment, execution)
         text = f"stopped execution {execution.name} before it created a deployment"
-        other = DeployState.read(before.document).preempted
+        state = DeployState.read(before.document)
+        other = state.preempted
         rest = (
             f"{other} was already stopped to make way for it and will still roll back"
             if other
             else ""
         )
-        if DeployState.read(before.document).may_have_run_pre_deploy:
-            steps = (
-                "any pre-deploy steps that have started will keep running and will not be undone"
-            )
-            rest = f"{rest}; {steps}" if rest else steps
+        if state.may_have_run_pre_deploy:
+            rest = f"{rest}; {STEPS_CONTINUE}" if rest else STEPS_CONTINUE
         text += f"; {rest or 'nothing was changed'}"
+        if task := state.running_step_task:
+            text += (
+                ". The step's task no longer has a timeout. To stop it, run "
+                f"`{format_stop_command(task)}`"
+            )
         return StopResult(StopEffect.STOPPED_EXECUTION, text, replaces=other or None)
 
     def _once_created(self, execution: Execution) -> StopResult:

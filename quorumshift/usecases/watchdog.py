@@ -21,6 +21,7 @@ from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import InvalidRequest, Transient, without_retry_hint
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
+from quorumshift.domain.messages.failure import STEPS_CONTINUE
 from quorumshift.domain.messages.notice import Notification, cleaned_up, resumed
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
@@ -134,6 +135,10 @@ class Watchdog:
             execution=ExecutionRef(ended.arn),
             deployment=DeploymentRef(deployment or ""),
         )
+        request = state.known_request
+        has_steps = any(check.is_pre_deploy for check in self.settings.checks)
+        if has_steps and request and request.runs_pre_deploy:
+            now = now.replace("Nothing was touched", f"Nothing was deployed, but {STEPS_CONTINUE}")
         outcome = Messages(self.settings.service).failed(state, now, result.touched)
         self.notifier.notify(outcome.notification)
         return {"touched": result.touched, "cause": outcome.cause}

@@ -61,8 +61,13 @@ def test_the_calls_of_every_function_fail_in_some_run() -> None:
     """The keeper's did not any more once it was called less often than a run lasted. ``Recover`` is
     called by a person after the worst (``tests/usecases/test_recovering.py``), and ``SaveSnapshot``
     only for a service that wants snapshots (``tests/servers/etcd/test_snapshots.py``).
-    ``RunPreDeploy`` needs a pre-deploy step (``tests/workflows/test_pre_deploy.py``)."""
-    assert struck() == set(FUNCTIONS) - {"Recover", "SaveSnapshot", "RunPreDeploy"}
+    The last two need a pre-deploy step, and are tested in ``tests/workflows``."""
+    assert struck() == set(FUNCTIONS) - {
+        "Recover",
+        "SaveSnapshot",
+        "RunPreDeploy",
+        "RunCommandStep",
+    }
 
 
 def test_a_voter_lost_while_blue_ends_costs_no_deployment() -> None:

@@ -69,3 +69,33 @@ def test_a_stall_that_is_shorter_than_a_poll_on_aws_rolls_nothing_back() -> None
     result = json.loads(subprocess.check_output(command))
     assert (result["outcome"], result["requests"]["failed"]) == ("Deployed", 0), result["cause"]
     assert result["writes"]["longestStallMs"] > 4000
+
+
+def rehearse_migration(folder, statement, *arguments):
+    script = Path(__file__).with_name("migrate.py")
+    command = json.dumps([sys.executable, str(script), statement, str(folder / "report")])
+    step = f'\n[[checks]]\nname = "migrate"\nwhen = "pre-deploy"\ncommand = {command}\n'
+    file = quick(SNAKETRON, folder)
+    file.write_text(file.read_text() + step)
+    return rehearse("--config", str(file), "--run-pre-deploy", *arguments)
+
+
+def test_a_command_step_migrates_postgresql_once_before_green_starts(tmp_path):
+    code, result = rehearse_migration(tmp_path, "ALTER TABLE servers ADD COLUMN season integer")
+    assert code == 0, result["cause"]
+    assert result["versionServed"] == "2"
+    assert result["quorum"]["lostSeconds"] == 0
+    (report,) = map(json.loads, (tmp_path / "report").read_text().splitlines())
+    assert "season" in report["columns"]
+    assert report["servers"] == 3  # every node adds a row when it starts
+    assert report["task"]["Family"] == "pre-deploy-snaketron-prod-server"
+
+
+def test_a_failed_migration_deploys_nothing_and_shows_the_databases_error(tmp_path):
+    statement = "ALTER TABLE seasons ADD COLUMN name text"
+    code, result = rehearse_migration(tmp_path, statement, "--engine", "ecs")
+    assert code == 4, result["cause"]
+    assert result["versionServed"] == "1"
+    assert "CreateDeployment" not in result["states"]
+    assert 'pre-deploy step "migrate" exited with code 1' in result["cause"]
+    assert 'relation "seasons" does not exist' in result["cause"]

@@ -199,6 +199,7 @@ def test_the_task_states_are_the_files(machine: str, names: tuple[str, ...]) -> 
     resources = {k: one["Resource"] for k, one in states.items() if type_of(one) == "Task"}
     if machine == "deploy":
         assert resources.pop("PollOtherSteps") == "${ClaimService}"
+        assert resources.pop("PollCommandStep") == "${RunCommandStep}"
     assert resources == {name: f"${{{name}}}" for name in names}
 
 

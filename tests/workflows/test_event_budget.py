@@ -9,7 +9,9 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from quorumshift.config.checks import MAX_COMMAND_SECONDS
 from quorumshift.domain.deployment.budgets import (
+    EVENTS_PER_COMMAND_STEP,
     EVENTS_PER_FAILED_POLL,
     EVENTS_PER_ITERATION,
     EVENTS_PER_POLL,
@@ -22,9 +24,11 @@ from quorumshift.domain.deployment.budgets import (
     SLOW_SECONDS,
     UNPAUSED_ITERATIONS,
     least_pause,
+    list_pre_deploy_loops,
     pace,
 )
 from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
+from quorumshift.domain.deployment.step_task import ECS_DELAY_SECONDS
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.domain.recovery.rollback import ATTEMPTS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
@@ -40,6 +44,8 @@ SEEING = STATES | {name: {"Type": "Fail"} for name in COUNTING}
 SEEN = {name: dearest_round(SEEING, name) for name in WAITS}
 MISSED = {name: dearest_round(STATES, name) for name in COUNTING}
 LONGEST_MINUTES = 7200
+COMMAND_TIMEOUTS = [MAX_COMMAND_SECONDS // 5] * 5
+NEXT_STEP = dearest_round(STATES, "RunCommandStep")
 
 
 def looped() -> set[str]:
@@ -61,7 +67,10 @@ def _reached(start: str) -> set[str]:
 def most_events(poll: int, room: int, build: int, deadline: int) -> int:
     """An execution that enters every other state once and waits as long as possible in each."""
     rounds = {
-        "WaitForOtherSteps": math.ceil(LONGEST_STEPS_SECONDS / poll),
+        "WaitForOtherSteps": math.ceil((LONGEST_STEPS_SECONDS + MAX_COMMAND_SECONDS) / poll),
+        "WaitForCommandStep": sum(
+            math.ceil((seconds + ECS_DELAY_SECONDS) / poll) for seconds in COMMAND_TIMEOUTS
+        ),
         "WaitForRoom": math.ceil(room / poll),
         "WaitForBuild": math.ceil(build / poll),
         "WaitForDeployment": math.ceil(deadline / poll) + MOST_EARLY,
@@ -70,6 +79,7 @@ def most_events(poll: int, room: int, build: int, deadline: int) -> int:
     assert sorted(rounds) == WAITS
     once = sum(worst(state) for name, state in STATES.items() if name not in looped())
     loops = sum(times * SEEN[name] for name, times in rounds.items())
+    loops += (len(COMMAND_TIMEOUTS) + 1) * NEXT_STEP
     # Where no function runs any more, nobody sees that the deadline has passed.
     unseen = sum(MOST_FAILED * events for events in MISSED.values())
     return BOTH_ENDS + once + loops + unseen
@@ -77,7 +87,8 @@ def most_events(poll: int, room: int, build: int, deadline: int) -> int:
 
 def paced(asked: int, room: int, build: int, deadline: int) -> int:
     rollout = (deadline, EVENTS_PER_POLL)
-    before = [(one, EVENTS_PER_RETRIED_POLL) for one in (LONGEST_STEPS_SECONDS, room, build)]
+    before = [(one, EVENTS_PER_RETRIED_POLL) for one in (room, build)]
+    before += list_pre_deploy_loops(COMMAND_TIMEOUTS)
     return pace(asked, (*before, rollout, rollout))
 
 
@@ -88,6 +99,9 @@ def test_no_state_is_passed_again_but_after_a_wait() -> None:
         "PollOtherSteps",
         "MakeRoom",
         "PollBuild",
+        "RunPreDeploy",
+        "RunCommandStep",
+        "PollCommandStep",
         "PollDeployment",
         "PollRollback",
     }
@@ -96,11 +110,13 @@ def test_no_state_is_passed_again_but_after_a_wait() -> None:
 def test_a_poll_adds_as_many_events_as_the_budget_assumes() -> None:
     assert {
         "WaitForOtherSteps": EVENTS_PER_RETRIED_POLL,
+        "WaitForCommandStep": EVENTS_PER_RETRIED_POLL,
         "WaitForRoom": EVENTS_PER_RETRIED_POLL,
         "WaitForBuild": EVENTS_PER_RETRIED_POLL,
         "WaitForDeployment": EVENTS_PER_POLL,
         "WaitForRollback": EVENTS_PER_POLL,
     } == SEEN
+    assert NEXT_STEP == EVENTS_PER_COMMAND_STEP
     assert set(MISSED.values()) == {EVENTS_PER_FAILED_POLL}
 
 
@@ -138,7 +154,8 @@ def test_only_a_handover_that_gets_nowhere_is_slowed_down() -> None:
 
 
 def test_the_worst_deployment_ends_before_its_execution_does() -> None:
-    assert DEPLOY["TimeoutSeconds"] > 2 * LONGEST_MINUTES * 60 + BUILD_DEADLINE_SECONDS + 24 * 3600
+    preparation = BUILD_DEADLINE_SECONDS + 2 * MAX_COMMAND_SECONDS
+    assert DEPLOY["TimeoutSeconds"] > 2 * LONGEST_MINUTES * 60 + preparation + 24 * 3600
 
 
 HANDOVER: dict[str, Any] = machine("handover")["States"]

@@ -115,7 +115,8 @@ def test_an_inactive_function_is_waited_for_some_minutes(error: str) -> None:
     """Lambda refuses to run a function that nobody has called for 14 days, until its code and its
     network are back (Lambda Developer Guide, "Lambda function states"). The history has no room for
     such tries in two loops, and a deployment would wait for two messages."""
-    few = {"PollOtherSteps", "MakeRoom", "PollBuild", "NotifyStarted", "NotifyRollingBack"}
+    few = {"PollOtherSteps", "PollCommandStep", "MakeRoom", "PollBuild"}
+    few |= {"NotifyStarted", "NotifyRollingBack"}
     for name, state in (states("deploy") | states("handover")).items():
         if type_of(state) != "Task" or name in few:
             continue
@@ -165,7 +166,8 @@ def test_every_task_retries_transient_errors_and_catches_the_rest(
         retried = {error for one in state["Retry"] for error in one["ErrorEquals"]}
         assert retried == {*INACTIVE, "Lambda.TooManyRequestsException", "Transient"}
         return
-    if name in ("PollOtherSteps", "PollBuild", "MakeRoom"):  # their loops poll again anyway
+    # These states' loops poll again anyway.
+    if name in ("PollOtherSteps", "PollBuild", "PollCommandStep", "MakeRoom"):
         (retry,) = state["Retry"]
         assert set(retry["ErrorEquals"]) == PASSING | DIED
         return

@@ -1,73 +1,13 @@
 """Only one execution owns a blue/green service, even while it builds or runs pre-deploy steps."""
 
-import io
-import itertools
-import json
-
 import pytest
 
-from quorumshift.config import OwnCheck
 from quorumshift.domain.errors import Transient
-from tests.crash.machines import DEPLOY
-from tests.crash.scripted import DENIED, DOWN, IMAGE, Scripted
+from tests.crash.scripted import DENIED, DOWN, IMAGE
 from tests.crash.source import SOURCE
+from tests.workflows.team import CANARY, FIX, ROLLBACK, Team
 
 pytestmark = pytest.mark.extended
-
-FIX = IMAGE[:-64] + "4" * 64
-CANARY = {"taskDefinition": "current", "initiator": "schedule", "whenBusy": "skip"}
-ROLLBACK = {"taskDefinition": "sample:11", "asServed": True}
-
-
-class Team(Scripted):
-    """Starts several executions. Times are in seconds, and a build takes 240."""
-
-    def start(self, at, name, request):
-        self.hub.after(at, lambda: self.begin(name, request))
-
-    def abort(self, at, name):
-        self.hub.after(at, lambda: self.machines.stop(self.execution(name)))
-
-    def add_migration(self, seconds=240, first_response=None):
-        """Add a pre-deploy step. ``migrations`` lists each run's execution, start and end."""
-        self.migrations = []
-        step = OwnCheck("migrate", function="migrate", seconds=600, when="pre-deploy")
-        self.configure(checks=(step,))
-
-        def invoke(Payload, **_):
-            start = self.hub.now - self.began
-            self.migrations.append((json.loads(Payload)["execution"], start, start + seconds))
-            if first_response and len(self.migrations) == 1:
-                return first_response
-            self.hub.sleep(seconds)
-            return {"Payload": io.BytesIO(b'{"ok": true}')}
-
-        self.answer("lambda.invoke", invoke)
-
-    def play(self, seconds=1200):
-        """Return each execution's error or, if it has none, its last state or status."""
-        with self._wired():
-            self.hub.run(lambda: False, seconds)
-            ends = {
-                one.name: one.ended.error or one.ended.at if one.ended else one.status
-                for one in self.machines.all.values()
-                if one.machine == DEPLOY
-            }
-            self.hub.close()
-        assert self.watcher.wrong == {}
-        return ends
-
-    def execution(self, name):
-        return self.machines.all[f"{DEPLOY}/{name}"]
-
-    @property
-    def serving_image(self):
-        return self.aws.source.revisions[self.service.primary.revision]
-
-    def assert_migrated_in_turn(self, *executions):
-        assert [name for name, _, _ in self.migrations] == list(executions)
-        for (_, _, end), (_, start, _) in itertools.pairwise(self.migrations):
-            assert end <= start
 
 
 @pytest.fixture(params=["codedeploy", "ecs"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
@@ -13,6 +14,7 @@ from quorumshift.cli.views import Views
 from quorumshift.config import OwnCheck, load
 from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration, Transient
+from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.samples import ETCD, ROOT
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM
@@ -140,12 +142,13 @@ def test_the_rollback_command_skips_the_steps():
 
 def test_the_manual_shows_the_real_event():
     (block,) = (
-        one for one in blocks() if (one.heading, one.language) == ("Pre-deploy steps", "json")
+        one for one in blocks() if (one.heading, one.language) == ("Function steps", "json")
     )
     assert json.loads(block.text).keys() == run({"ok": False})[0].step_event.keys()
 
 
 STEP = {"name": "a", "when": "pre-deploy", "function": "f", "seconds": 780}
+COMMAND = {"name": "c", "when": "pre-deploy", "command": ["/app", "migrate"]}
 
 
 @pytest.mark.parametrize(
@@ -155,11 +158,31 @@ STEP = {"name": "a", "when": "pre-deploy", "function": "f", "seconds": 780}
         ([{**STEP, "when": "BeforeInstall"}], "pre-deploy"),
         ([{**STEP, "when": ""}], "the limit is 60"),
         ([STEP, {**STEP, "name": "b", "seconds": 1}], "the limit is 780"),
+        ([{**COMMAND, "function": "f"}], "exactly one"),
+        ([{**COMMAND, "when": ""}], 'requires when = "pre-deploy"'),
+        ([{**COMMAND, "command": ["/app migrate"]}], "each argument separately"),
+        ([{**COMMAND, "command": [""]}], "each argument separately"),
+        ([{**COMMAND, "command": ["/app", "x" * 1300]}], "at most 1,300 characters"),
+        ([COMMAND, {**COMMAND, "name": "b", "seconds": 28_000}], "the limit is 28800"),
     ],
 )
 def test_invalid_steps_are_rejected(checks, problem):
     with pytest.raises(InvalidConfiguration, match=problem):
         load(ETCD.configuration, {"checks": checks})
+
+
+def test_a_command_gets_an_hour_by_default():
+    assert load(ETCD.configuration, {"checks": [STEP, COMMAND]}).checks[1].seconds == 3600
+
+
+def test_a_rehearsal_runs_a_command_on_this_machine_only_if_asked(tmp_path):
+    file = tmp_path / "quorumshift.toml"
+    step = '\n[[checks]]\nname = "migrate"\nwhen = "pre-deploy"\ncommand = ["/app"]\n'
+    file.write_text(ETCD.configuration.read_text() + step)
+    options = Options(3, 20, 50, 60, None, file)
+    assert options.overrides["checks"] == []
+    assert "--run-pre-deploy" in options.left_out
+    assert len(replace(options, run_pre_deploy=True).overrides["checks"]) == 1
 
 
 def test_a_guard_rejects_steps_that_other_tools_would_bypass():
@@ -169,4 +192,4 @@ def test_a_guard_rejects_steps_that_other_tools_would_bypass():
 
 def test_a_guards_stored_checks_stay_readable_for_older_commands():
     guard = load(ROOT / "tests/testdata/rolling.toml", {"checks": [{"name": "a", "function": "f"}]})
-    assert "when" not in json.loads(as_stored(guard))["checks"][0]
+    assert {"when", "command"}.isdisjoint(json.loads(as_stored(guard))["checks"][0])

@@ -88,6 +88,7 @@ class Options:
     network: Network = field(default_factory=Network)
     bakes: bool = True
     ec2: str | None = None
+    run_pre_deploy: bool = False
 
     @property
     def rolls(self) -> bool:
@@ -206,6 +207,10 @@ class Options:
             name = function_name(check.function)
             if name in given:
                 yield replace(check, function=name)
+            elif check.command:
+                # It's written for a container, and its variables could point at a real database.
+                if self.run_pre_deploy:
+                    yield check
             elif _is_measured(check) or (check.path and self._answers(check.path, plain)):
                 yield check
 
@@ -222,8 +227,9 @@ class Options:
         missing = [check.name for check in plain.checks if check.name not in asked]
         return (
             f"skipping [[checks]] that can't run locally: {', '.join(missing)}. Function checks "
-            f"need --function NAME=FILE. Path checks can use only {_DATA} and service.trial_path, "
-            f"and metric checks can use only {BALANCER} metrics, without percentiles"
+            "need --function NAME=FILE, and commands need --run-pre-deploy. Path checks can use "
+            f"only {_DATA} and service.trial_path, and metric checks can use only {BALANCER} "
+            "metrics, without percentiles"
             if missing
             else ""
         )

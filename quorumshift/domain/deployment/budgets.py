@@ -14,6 +14,9 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
+from quorumshift.domain.deployment.ownership import LONGEST_STEPS_SECONDS
+from quorumshift.domain.deployment.step_task import ECS_DELAY_SECONDS
+
 MOST_EVENTS = 25_000
 EVENTS_PER_POLL = 14
 """The most history events of one poll: the wait for an event fails (5), a plain pause replaces it
@@ -27,7 +30,9 @@ before it fills the history."""
 EVENTS_PER_RETRIED_POLL = 15
 """The events of one poll of a build or a preempted deployment. Those loops do not count failed
 polls; each poll gets at most three attempts instead."""
-OTHER_EVENTS = 2_300
+EVENTS_PER_COMMAND_STEP = 140
+"""The events of starting one pre-deploy task and of the function steps after it, with retries."""
+OTHER_EVENTS = 2_400
 """The events of all other states with all their retries, and of the few polls that a rollback may
 need after its deadline."""
 MOST_FAILED = 240
@@ -73,6 +78,16 @@ def pace(asked: int, loops: Sequence[tuple[int, int]]) -> int:
     last = sum(events for _, events in loops)
     room = MOST_EVENTS - OTHER_EVENTS - MISSED_EVENTS - EARLY_EVENTS - last
     return max(asked, math.ceil(sum(seconds * events for seconds, events in loops) / room))
+
+
+def list_pre_deploy_loops(command_timeouts: Sequence[int]) -> list[tuple[int, int]]:
+    """Return the loops that pre-deploy steps add, for :func:`pace`: the wait for an earlier
+    execution's steps, and the start and the polls of each command step."""
+    loops = [(LONGEST_STEPS_SECONDS + sum(command_timeouts), EVENTS_PER_RETRIED_POLL)]
+    for seconds in command_timeouts:
+        loops.append((0, EVENTS_PER_COMMAND_STEP))
+        loops.append((seconds + ECS_DELAY_SECONDS, EVENTS_PER_RETRIED_POLL))
+    return loops
 
 
 def no_failed_polls() -> dict[str, dict[str, int]]:

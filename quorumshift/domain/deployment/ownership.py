@@ -6,7 +6,7 @@ and runs pre-deploy steps, the :class:`Owner` record keeps other executions out.
 An execution replaces the owner by overwriting the record. The old owner finds that out before its
 next build poll, its pre-deploy steps or its deployment, and ends. Work that it has already started
 can't be cancelled, even by aborting the execution, so the record also tells the new owner what to
-wait for.
+wait for. A command step's task has no such time limit, so the new owner looks for that in ECS.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from quorumshift.domain.errors import DeploymentActive, StoppedForAnother
 LAMBDA_LIMIT_SECONDS = 900
 """How long a Lambda function can keep running after its caller has lost track of it."""
 LONGEST_STEPS_SECONDS = 2 * LAMBDA_LIMIT_SECONDS
-"""How long pre-deploy steps can run, if the last one starts just before our function times out."""
+"""How long function steps can run, if the last one starts just before our function times out."""
 
 
 @dataclass(frozen=True, slots=True)

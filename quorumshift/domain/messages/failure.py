@@ -32,6 +32,7 @@ HOW_TO_END_A_HOLD = (
     "deploy a good version, run `quorumshift stop` to roll back, or run `quorumshift resume` to "
     "continue"
 )
+STEPS_CONTINUE = "any pre-deploy steps that have started will keep running and will not be undone"
 PRE_DEPLOY_REMAINS = "changes made by pre-deploy steps are not undone"
 LOOK_OUTSIDE = "check the secrets, files, volumes and network access that the tasks need at startup"
 """The advice if tasks fail, and no rollback can help."""

@@ -15,6 +15,7 @@ from quorumshift.domain.deployment.poll import (
     DeploymentObservation,
     assess_deployment,
 )
+from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.errors import without_retry_hint
 from quorumshift.domain.execution_state import CaughtError, DeployState
 from quorumshift.domain.messages.failure import (
@@ -196,6 +197,9 @@ class Messages:
             if state.may_have_run_pre_deploy:
                 now = now.replace("Nothing was touched", "Nothing was deployed")
                 now += f", but {PRE_DEPLOY_REMAINS}"
+            if state.running_step_task and failure.code != "PreDeployFailed":
+                stop_task = format_stop_command(state.running_step_task)
+                now += f". A step's task may still be running. To stop it, run `{stop_task}`"
             commands = (for_execution(state, "watch", TIMELINE), VERIFY)
         if fix:
             advice = f"{fix[0].upper()}{fix[1:]}. {advice}".rstrip()

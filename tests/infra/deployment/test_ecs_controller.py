@@ -73,7 +73,7 @@ def test_the_functions_exist_before_the_service_that_asks_them() -> None:
     needed = ("AWS::Lambda::Function", "AWS::StepFunctions::StateMachine")
     there = {name for name, one in resources.items() if one["Type"] in needed}
     there = {name for name in there if "KeepRevision" not in name}
-    assert len(there) == 38
+    assert len(there) == 39
     assert there <= set(service["DependsOn"])
 
 

@@ -56,7 +56,7 @@ def role(template: Template, state: str) -> str:
 
 def test_every_state_has_a_function_and_every_function_a_state(template: Template) -> None:
     assert set(functions(template)) == {NAMES.function(state) for state in FUNCTIONS}
-    assert len(FUNCTIONS) == 35
+    assert len(FUNCTIONS) == 36
 
 
 def test_what_restores_a_snapshot_has_no_less_than_what_saves_it(template: Template) -> None:

@@ -54,7 +54,7 @@ def variables(template: Template) -> dict[str, str]:
 
 def test_the_functions_know_the_checks() -> None:
     checks = Settings.read(variables(Template(merged(synthesized(ETCD, OWN))))).checks
-    assert [check.name for check in checks] == ["smoke", "cart", "prices", "time", "migrate"]
+    assert [check.name for check in checks] == ["smoke", "schema", "prices", "time", "migrate"]
 
 
 def test_there_is_room_for_as_many_checks_as_are_allowed(snaketron: Template) -> None:
@@ -74,3 +74,14 @@ def test_only_the_pre_deploy_state_may_invoke_a_migration() -> None:
         for state in FUNCTIONS
     }
     assert [state for state in invokes if f"{LAMBDA}migrate" in invokes[state]] == ["RunPreDeploy"]
+
+
+def test_a_command_step_can_neither_start_nor_stop_a_node():
+    template = Template(merged(synthesized(ETCD, OWN)))
+    own_role = role(template, "RunCommandStep")
+    (runs,) = template.granted(own_role)["ecs:RunTask"]
+    assert runs.endswith(":task-definition/pre-deploy-sample:*")
+    statements = (one for owner, one in template.statements() if owner == own_role)
+    (stops,) = (one for one in statements if one["Action"] == "ecs:StopTask")
+    tag = {"aws:ResourceTag/quorumshift:pre-deploy": "pre-deploy-sample"}
+    assert stops["Condition"] == {"StringEquals": tag}

@@ -54,6 +54,7 @@ def test_every_task_is_given_the_function_of_its_own_name(template: Template, na
     }
     if name == NAMES.deploy:
         assert resources.pop("PollOtherSteps") == "${ClaimService}"
+        assert resources.pop("PollCommandStep") == "${RunCommandStep}"
     assert resources == {state: f"${{{state}}}" for state in MACHINES[name][0]}
     used = re.findall(r"\$\{(\w+)\}", properties["DefinitionString"])
     assert set(used) == set(properties["DefinitionSubstitutions"])

@@ -53,10 +53,12 @@ class TaskResponses(EC2ContainerServiceResponse):
         family = self._get_param("family")
         name = self._get_param("serviceName")
         services = [self.scheduler.service(cluster, name)] if name else self._services(cluster)
+        tasks = [task for service in services for task in service.tasks()]
+        if not name:
+            tasks += self.scheduler.standalone.list_in(cluster)
         arns = [
             task.arn
-            for service in services
-            for task in service.tasks()
+            for task in tasks
             if task.desired_status == wanted
             and started_by in (None, task.task_set)
             and family in (None, task.task_definition["family"])
@@ -121,12 +123,15 @@ class TaskResponses(EC2ContainerServiceResponse):
         return task
 
     def run_task(self) -> ActionResult:
-        """RunTask is nobody's need here."""
-        raise NotStaged("tasks outside of a service")
+        """RunTask, for one Fargate task."""
+        cluster = self.ecs_backend._get_cluster(self._cluster())
+        request = {name: value for name, value in self._get_params().items() if value is not None}
+        task = self.scheduler.standalone.run(cluster.arn, request)
+        return ActionResult({"tasks": [task.describe()], "failures": []})
 
     def start_task(self) -> ActionResult:
-        """StartTask neither."""
-        raise NotStaged("tasks outside of a service")
+        """StartTask isn't simulated."""
+        raise NotStaged("StartTask")
 
     def update_task_protection(self) -> ActionResult:
         """UpdateTaskProtection."""

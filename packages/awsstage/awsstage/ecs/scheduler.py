@@ -15,6 +15,7 @@ from awsstage.ecs.deployments.book import Deployments
 from awsstage.ecs.hosts import Hosts
 from awsstage.ecs.instances import Instances
 from awsstage.ecs.services import Service
+from awsstage.ecs.standalone import StandaloneTasks
 from awsstage.ecs.tasks.agent import Agent
 from awsstage.ecs.tasks.processes import Reaper
 from awsstage.ecs.tasks.record import TaskRecord
@@ -47,6 +48,7 @@ class Scheduler:
         self.cloud_map = CloudMap(world)
         self.reaper = Reaper()
         self.hosts = Hosts(world)
+        self.standalone = StandaloneTasks(self)
         self._services: dict[int, Service] = {}
         self._instances: dict[str, Instances] = {}
         self._lock = threading.RLock()
@@ -74,6 +76,7 @@ class Scheduler:
         self.world.stopping.set()
         self.deployments.join()
         lives = [life for service in self.services() for life in service.lives()]
+        lives += self.standalone.lives
         for life in lives:
             life.task.end("The simulator is shutting down", "TerminationNotice")
         for life in lives:
@@ -140,7 +143,8 @@ class Scheduler:
                 for task in service.tasks():
                     if task.id == name.rpartition("/")[2]:
                         return task
-        return None
+        standalone = self.standalone.list_in(cluster)
+        return next((task for task in standalone if task.id == name.rpartition("/")[2]), None)
 
     def blocked(self, task: TaskRecord) -> str:
         """Why the task's service refuses to protect it; empty: it does not."""

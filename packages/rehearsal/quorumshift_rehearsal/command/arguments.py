@@ -105,6 +105,12 @@ def add_scale_to(verb: Any) -> None:
         "defines handler(event, context); can be repeated",
     )
     verb.add_argument(
+        "--run-pre-deploy",
+        action="store_true",
+        help="run the commands of your pre-deploy steps on this machine, with the service's "
+        "environment variables (default: skip them)",
+    )
+    verb.add_argument(
         "--build",
         action="store_true",
         help="build a commit with the simulated CodeBuild and deploy it, instead of an existing "
@@ -272,6 +278,7 @@ def scale_of(
         "strategy": options.strategy,
         "uncertain": tuple(options.uncertain),
         "functions": tuple(options.function),
+        "run_pre_deploy": options.run_pre_deploy,
         "command": options.own_command,
         "shape": options.shape,
         "ec2": options.ec2 or (AWSVPC if played and played.trigger is Trigger.DRAIN else None),

@@ -88,7 +88,8 @@ class TaskLife:
     @property
     def log(self) -> Path:
         """Where the container's output goes."""
-        return self._folder / f"{self.task.number:03d}-{self.task.service}.log"
+        name = self.task.service or self.task.task_definition["family"]
+        return self._folder / f"{self.task.number:03d}-{name}.log"
 
     def _run(self) -> None:
         try:
@@ -166,7 +167,9 @@ class TaskLife:
     def _start(self, container: Container, image: images.Image) -> subprocess.Popen[bytes]:
         definition = self.task.container
         arguments = definition.get("command", [])
-        if not (image.entrypoint or (image.has_shell and definition.get("entryPoint"))):
+        # In a service, a module also stands in for the container's own entry point.
+        can_override = image.has_shell or not self.task.service
+        if not (image.entrypoint or (can_override and definition.get("entryPoint"))):
             return container.start_module(image.module, arguments)
         entrypoint = definition.get("entryPoint") or image.entrypoint
         try:

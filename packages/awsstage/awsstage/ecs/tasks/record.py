@@ -59,6 +59,7 @@ _NEVER = (math.inf, "", False)
 class TaskRecord:
     """One task.
 
+    ``service``: empty for a task that RunTask started.
     ``number``: counts the tasks of the stage from 0.
     ``sequence``: counts those of the service from 1.
     ``provider``: its capacity provider; empty for the launch type FARGATE.
@@ -211,7 +212,9 @@ class TaskRecord:
             "cpu": definition.get("cpu"),
             "memory": definition.get("memory"),
             "desiredStatus": self.desired_status,
-            "group": f"service:{self.service}",
+            "group": f"service:{self.service}"
+            if self.service
+            else f"family:{definition['family']}",
             "healthStatus": self.health,
             "lastStatus": self.last_status,
             "overrides": {"containerOverrides": [{"name": self.container["name"]}]},

@@ -1,0 +1,133 @@
+"""Runs pre-deploy commands as one-off Fargate tasks."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+from quorumshift.adapters.aws.log_tail import read_log_tail
+from quorumshift.domain.deployment.step_task import (
+    TAG,
+    StepTask,
+    build_step_definition,
+    name_step_family,
+)
+from quorumshift.domain.errors import PreDeployFailed, Transient
+
+_MAX_DESCRIBED = 100
+
+
+@dataclass(frozen=True, slots=True)
+class EcsStepTasks:
+    """Implements ``ports.StepTasks``. ``ecs`` and ``logs`` are AWS clients, and the other fields
+    describe the service."""
+
+    ecs: Any
+    logs: Any
+    cluster: str
+    service: str
+    service_family: str
+    container: str
+    raft_ports: tuple[int, ...]
+
+    @property
+    def _family(self) -> str:
+        return name_step_family(self.service_family)
+
+    def start(self, revision: str, command: Sequence[str], key: str) -> str:
+        """Run the command on demand, even if the service uses Spot, and return the task's ARN."""
+        try:
+            response = self.ecs.run_task(
+                cluster=self.cluster,
+                taskDefinition=self._register(revision, command),
+                launchType="FARGATE",
+                startedBy="quorumshift",
+                tags=[{"key": TAG, "value": self._family}],
+                clientToken=hashlib.sha256(key.encode()).hexdigest(),
+                **self._read_network_and_platform(),
+            )
+        except ClientError as error:
+            # An earlier attempt with different parameters has started the task.
+            if code(error) == "ConflictException" and (arns := error.response.get("resourceIds")):
+                return str(arns[0])
+            raise PreDeployFailed(message(error)) from error
+        if not response["tasks"]:
+            reasons = (failure.get("reason", "") for failure in response["failures"])
+            raise PreDeployFailed("; ".join(reasons))
+        return str(response["tasks"][0]["taskArn"])
+
+    def describe(self, arn: str) -> StepTask | None:
+        """Return the task, if ECS shows it."""
+        tasks = self.ecs.describe_tasks(cluster=self.cluster, tasks=[arn])["tasks"]
+        return self._parse(tasks[0]) if tasks else None
+
+    def list_unfinished(self) -> list[str]:
+        """Return the ARNs of the tasks that are starting, running or still shutting down."""
+        arns = self._list("RUNNING")
+        for chunk in chunks(self._list("STOPPED"), _MAX_DESCRIBED):
+            tasks = self.ecs.describe_tasks(cluster=self.cluster, tasks=chunk)["tasks"]
+            arns += [task.arn for task in map(self._parse, tasks) if not task.has_stopped]
+        return arns
+
+    def stop(self, arn: str, reason: str) -> None:
+        """Ask ECS to stop the task."""
+        self.ecs.stop_task(cluster=self.cluster, task=arn, reason=reason)
+
+    def quote_log(self, task: StepTask) -> str:
+        """Say where the command's log is, and quote its last lines."""
+        task_id = task.arn.rpartition("/")[2]
+        try:
+            response = self.ecs.describe_task_definition(taskDefinition=task.definition)
+            container = response["taskDefinition"]["containerDefinitions"][0]
+        except (ClientError, Transient):
+            return f"The log of task {task_id} could not be located"
+        group = container.get("logConfiguration", {}).get("options", {}).get("awslogs-group")
+        if not group:
+            return f"Task {task_id} doesn't use the awslogs driver, so its log can't be shown"
+        stream = f"{self._family}/{self.container}/{task_id}"
+        return f"End of log stream {stream} in {group}:\n{read_log_tail(self.logs, group, stream)}"
+
+    def _register(self, revision: str, command: Sequence[str]) -> str:
+        """Return the ARN of the step's task definition, reusing an identical recent revision."""
+        definitions = EcsTaskDefinitions(self.ecs, self._family, self.container, lambda: revision)
+        contents = definitions.contents(revision)
+        try:
+            wanted = build_step_definition(contents, self.container, command, self.raft_ports)
+        except ValueError as error:
+            raise PreDeployFailed(str(error)) from error
+        return definitions.with_contents(revision, wanted)
+
+    def _read_network_and_platform(self) -> dict[str, Any]:
+        """Return the serving tasks' settings. CodeDeploy keeps them in the primary task set."""
+        response = self.ecs.describe_services(cluster=self.cluster, services=[self.service])
+        if not response["services"]:
+            raise PreDeployFailed(f"ECS service {self.service} was not found")
+        service = response["services"][0]
+        primary = [one for one in service.get("taskSets", ()) if one["status"] == "PRIMARY"]
+        settings = service | primary[0] if primary else service
+        keys = ("networkConfiguration", "platformVersion")
+        return {key: settings[key] for key in keys if settings.get(key)}
+
+    def _list(self, desired_status: str) -> list[str]:
+        filters: dict[str, Any] = {"family": self._family, "desiredStatus": desired_status}
+        return list(every(self.ecs.list_tasks, "taskArns", cluster=self.cluster, **filters))
+
+    def _parse(self, task: Mapping[str, Any]) -> StepTask:
+        containers = {one["name"]: one for one in task.get("containers", ())}
+        container = containers.get(self.container, {})
+        reasons = dict.fromkeys((task.get("stoppedReason"), container.get("reason")))
+        return StepTask(
+            arn=task["taskArn"],
+            definition=task["taskDefinitionArn"],
+            status=task["lastStatus"],
+            is_stopping=task.get("desiredStatus") == "STOPPED",
+            stop_code=task.get("stopCode", ""),
+            reason="; ".join(filter(None, reasons)) or "ECS gave no reason",
+            exit_code=container.get("exitCode"),
+        )
