@@ -262,7 +262,8 @@ def _changes(prospect: PlanPreview, service: Service) -> tuple[Change, ...]:
         service.blue_green,
         builds=bool(described.build_project),
         saves=bool(described.raft.snapshot_days),
-        asks=bool(described.check_functions(pre_deploy=False)),
+        asks=any(check.function for check in described.checks),
+        runs_commands=described.has_command_steps,
     )
 
 

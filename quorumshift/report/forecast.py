@@ -407,6 +407,9 @@ _SCALING = Change(
     SCALES,
 )
 _ASK = Change("invokes your Lambda checks", ("lambda:InvokeFunction",))
+_RUN_COMMANDS = Change(
+    "runs your pre-deploy commands", ("ecs:RegisterTaskDefinition", "ecs:RunTask")
+)
 _LOCKS = Change(
     "locks and unlocks tasks", ("ecs:UpdateTaskProtection", "ecs:TagResource", "ecs:UntagResource")
 )
@@ -419,13 +422,19 @@ _TELL = Change(
 
 
 def changes(
-    path: tuple[PathRow, ...], engine: EngineCalls, *, builds: bool, saves: bool, asks: bool
+    path: tuple[PathRow, ...],
+    engine: EngineCalls,
+    *,
+    builds: bool,
+    saves: bool,
+    asks: bool,
+    runs_commands: bool = False,
 ) -> tuple[Change, ...]:
     """List every mutating call of a successful deployment whose votes take this path. Tests compare
     the list with a rehearsal's calls, with both engines.
 
-    The flags say whether the service has a build project, saves snapshots, and has checks that are
-    functions.
+    The flags say whether the service has a build project, saves snapshots, has checks that are
+    functions, and has pre-deploy commands.
     """
     kinds = dict.fromkeys(row.step.kind for row in path if row.step)
     raft = (f"raft:{kind}" for kind in kinds if kind not in OF_ECS)
@@ -434,6 +443,7 @@ def changes(
         *[_BUILD] * builds,
         _REGISTER,
         *[_SNAPSHOT] * saves,
+        *([_RUN_COMMANDS] if runs_commands else []),
         _SCALING,
         Change(
             f"uses {engine.title} to start green, shift traffic and stop blue", engine.start_calls
