@@ -15,6 +15,9 @@ inputs:
   task-definition:
     description: "What to deploy: current, previous, family:revision, a revision's ARN, or the path of a JSON file to register"
     default: ""
+  pinned-image:
+    description: "true: the task-definition file already has the right image, so don't warn that it may not be the pushed commit's"
+    default: ""
   apply-settings:
     description: "true: deploy the task settings that a stack update left pending, with the serving image unless you set image or source"
     default: ""
@@ -25,7 +28,7 @@ inputs:
     description: "What to deploy: an image, by tag or digest; everything else comes from task-definition, or from the live revision"
     default: ""
   source:
-    description: "What to deploy: a commit that CodeBuild builds first, as owner/name@commit"
+    description: "What to deploy: a commit that CodeBuild builds first, as owner/name@commit; everything else comes from task-definition, or from the live revision"
     default: ""
   description:
     description: Why you deploy, such as a commit message; its first line is kept, up to 200 characters
@@ -98,6 +101,7 @@ runs:
         QUORUMSHIFT_STATE_MACHINE: ${{ inputs.state-machine }}
         QUORUMSHIFT_TASK_DEFINITION: ${{ inputs.task-definition }}
         QUORUMSHIFT_IMAGE: ${{ inputs.image }}
+        QUORUMSHIFT_PINNED_IMAGE: ${{ inputs.pinned-image }}
         QUORUMSHIFT_SOURCE: ${{ inputs.source }}
         QUORUMSHIFT_DESCRIPTION: ${{ inputs.description }}
         QUORUMSHIFT_DEPLOYMENT_CONFIG: ${{ inputs.deployment-config }}

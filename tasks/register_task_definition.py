@@ -26,12 +26,13 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if choice.refusals:
         raise InvalidRequest(choice.refusals[0])
     warnings = [*choice.warnings]
-    if (request.image or request.source) and not (
-        request.task_definition or request.apply_settings
-    ):
+    if request.has_image and not (request.task_definition or request.apply_settings):
         warnings += revisions.passed_over(choice.live)
     to, new = choice.base, False
-    if choice.copy:
+    if choice.copy and choice.sharing:
+        to = w.definitions.with_contents(choice.base, revisions.render(choice, choice.image))
+        new = True
+    elif choice.copy:
         to, new = w.definitions.with_image(choice.image, choice.base)
     more = {"serves": choice.serves, "moved": choice.moved, "warnings": warnings}
     found = {"from": choice.live, "to": to, "image": choice.image, "registered": new}

@@ -26,7 +26,9 @@ _COMMENT = (
     'or with a request such as {"image": "v2", "description": "why"}. Choose what to deploy with '
     'at most one of: image (a tag or digest); source ({"repository": "owner/name", "commit": '
     '"0a1b2c3"}, which is built first); taskDefinition (current, previous, family:revision or an '
-    "ARN; the last two can be combined with image). Options: asServed (true: use the digest that "
+    "ARN; the last two can be combined with image or source). Options: updateSidecars (true: "
+    "with taskDefinition, sidecars that share the service's image also get the new one); "
+    "asServed (true: use the digest that "
     "the revision originally ran, even if its tag has moved); deploymentConfig (the CodeDeploy "
     "configuration or ECS strategy for shifting traffic); whenBusy (if another deployment is in "
     "progress: fail, skip this one, or replace the other one); ignoreFiringAlarms (true: ignore "

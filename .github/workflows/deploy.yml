@@ -54,12 +54,19 @@ jobs:
       - name: Choose what a push deploys
         id: push
         if: github.event_name == 'push'
+        env:
+          # Set this to true to deploy the image that task-definition.json names, such as a
+          # third-party server's, instead of the pushed commit's image.
+          PINNED_IMAGE: false
         run: |
-          if grep -qs '^ *\[build\]' quorumshift.toml; then
-            echo "source=$GITHUB_REPOSITORY@$GITHUB_SHA"
-          elif [ -e task-definition.json ]; then
+          if [ -e task-definition.json ] || [ "$PINNED_IMAGE" = true ]; then
             echo "task-definition=task-definition.json"
             echo "every-node=true"
+          fi >>"$GITHUB_OUTPUT"
+          if [ "$PINNED_IMAGE" = true ]; then
+            echo "pinned-image=true"
+          elif grep -qs '^ *\[build\]' quorumshift.toml; then
+            echo "source=$GITHUB_REPOSITORY@$GITHUB_SHA"
           else
             echo "image=$GITHUB_SHA" # your own build has pushed this tag
           fi >>"$GITHUB_OUTPUT"
@@ -77,6 +84,7 @@ jobs:
           task-definition: ${{ steps.push.outputs.task-definition || inputs.task-definition }}
           every-node: ${{ steps.push.outputs.every-node || inputs.every-node }}
           image: ${{ steps.push.outputs.image || inputs.image }}
+          pinned-image: ${{ steps.push.outputs.pinned-image }}
           description: ${{ inputs.description || github.event.head_commit.message }}
           deployment-config: ${{ inputs.deployment-config }}
           ignore-firing-alarms: ${{ inputs.ignore-firing-alarms }}

@@ -13,6 +13,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from quorumshift.domain.text import comma_list
 from quorumshift.files import BadFile, parse_json, read_text
 
 _READ_ONLY = (
@@ -29,6 +30,8 @@ _VARIABLE = re.compile(
 _PLUGIN = re.compile(r"\{\{-?\s*(\w*tfstatef?|ssm|cfn_output|cfn_export|secretsmanager_arn)\b")
 _PLACEHOLDER = re.compile(r"<\w+>")
 """An image placeholder of CodePipeline's ECS blue/green action, such as ``<IMAGE1_NAME>``."""
+_UNEXPANDED = re.compile(r"\$\{[^}]+\}")
+"""A variable of envsubst, Terraform or GitHub Actions. ECS expands none of them."""
 _CONVERT = {
     "jsonnet": "convert the file with `ecspresso render taskdef > task-definition.json`",
     "yaml": "convert the file with `yq -o json . FILE > task-definition.json`",
@@ -71,24 +74,54 @@ def read_definition(path: str, variables: Mapping[str, str]) -> dict[str, Any]:
 def placeholder_containers(
     definition: Mapping[str, Any], path: str, *, has_image: bool
 ) -> list[dict[str, Any]]:
-    """Return the containers whose image is a CodePipeline placeholder, for the caller to fill in.
+    """Return the containers whose image is missing or a placeholder, for the caller to fill in.
     Raises ``BadFile`` unless the deployment has an image, and one image is enough."""
-    containers = definition["containerDefinitions"]
-    found = [one for one in containers if _PLACEHOLDER.fullmatch(str(one.get("image")))]
-    names = sorted({one["image"] for one in found})
+    found = [
+        one
+        for one in definition["containerDefinitions"]
+        if "image" not in one or has_codepipeline_placeholder(one) or "$" in str(one["image"])
+    ]
+    names = sorted({str(one.get("image", "a missing image")) for one in found})
     if len(names) > 1:
         raise BadFile(
             path,
             f"has several image placeholders ({', '.join(names)}), but a deployment takes one "
             "image; set the sidecar images in the file",
         )
-    if names and not has_image:
+    if found and not has_image:
+        what = (
+            f"the placeholder {names[0]}" if "image" in found[0] else "a container without an image"
+        )
         raise BadFile(
             path,
-            f"has the placeholder {names[0]}, but no image was given; add --image (the image "
+            f"has {what}, but no image was given; add --image or --source (the image or source "
             "input in the GitHub action), or set the image in the file",
         )
     return found
+
+
+def has_codepipeline_placeholder(container: Mapping[str, Any]) -> bool:
+    """Whether a container's image is a placeholder such as ``<IMAGE1_NAME>``."""
+    return bool(_PLACEHOLDER.fullmatch(str(container.get("image"))))
+
+
+def warn_of_unexpanded_variables(definition: Mapping[str, Any], path: str) -> list[str]:
+    """Return a warning if environment values contain ``${VARIABLE}``. This isn't an error, because
+    some servers expand such values themselves."""
+    places = [
+        f"{container.get('name')}.environment.{variable.get('name')}"
+        for container in definition["containerDefinitions"]
+        if _are_objects(container.get("environment"))
+        for variable in container["environment"]
+        if _UNEXPANDED.search(str(variable["value"]))
+    ]
+    if not places:
+        return []
+    return [
+        f"{path} has an unexpanded ${{VARIABLE}} in {comma_list(places)}. ECS passes that text to "
+        "the container unchanged. If you meant to substitute a value, run envsubst on the file "
+        "first"
+    ]
 
 
 def _rendered(text: str, path: str, variables: Mapping[str, str]) -> str:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift import registry
-from quorumshift.cli.definition_file import placeholder_containers
+from quorumshift.cli.definition_file import placeholder_containers, warn_of_unexpanded_variables
 from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
 from quorumshift.config.drift import UPDATE_STACKS, Drift
@@ -19,6 +19,12 @@ from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.releases import ALWAYS_KNOWN
+from quorumshift.domain.request.containers import (
+    PENDING_IMAGE,
+    find_containers,
+    set_image,
+    warn_of_old_sidecars,
+)
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.images import with_digest, with_tag
 from quorumshift.domain.request.preview import Change, Preview, changes
@@ -27,8 +33,8 @@ from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Reque
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 from quorumshift.usecases.revisions import Choice, Revisions
-from quorumshift.usecases.stack_settings import StackSettings
 
+_NOT_BUILT = "(not built yet)"
 _LOOKS_BACK = 5
 """How many executions are searched for a rollback of the same image. Each costs two calls, and a
 repeat usually follows soon."""
@@ -159,27 +165,25 @@ def _pre_deploy_notes(service: Service, request: Request) -> list[str]:
 
 def _asked(request: Request, file: DefinitionFile | None) -> str:
     if file:
-        return f"{request.what()} in {file.path}" if request.image else file.path
+        return f"{request.what()} in {file.path}" if request.has_image else file.path
     return re.sub(r"arn:\S*/", "", request.what())
 
 
 def _of_request(service: Service, request: Request) -> tuple[Choice, tuple[Change, ...] | None]:
     definitions = service.definitions
     revisions = Revisions(definitions, service.images)
-    if request.source is not None:
-        live = definitions.live()
-        base, _ = revisions.choose_base(request, StackSettings(definitions, live), has_image=True)
-        refusals = tuple(filter(None, [definitions.why_self_promoting(base)]))
-        warnings = () if request.apply_settings else tuple(revisions.passed_over(live))
-        return Choice(live, base, "", copy=True, refusals=refusals, warnings=warnings), None
     choice = revisions.choose(request)
     if request.task_definition in (None, CURRENT) and not request.apply_settings:
         choice = replace(choice, warnings=(*choice.warnings, *revisions.passed_over(choice.live)))
+    if request.source and choice.base == choice.live and not choice.sharing:
+        return choice, None
+    if request.source:
+        return choice, changes(
+            definitions.contents(choice.live), revisions.render(choice, _NOT_BUILT)
+        )
     before = with_digest(definitions.image(choice.live), choice.serves) if choice.moved else ""
     image = service.images.resolve(with_tag(choice.image)) if choice.moved else choice.image
-    differ = changes(
-        definitions.contents(choice.live, before), definitions.contents(choice.base, image)
-    )
+    differ = changes(definitions.contents(choice.live, before), revisions.render(choice, image))
     if choice.copy and not differ and not definitions.is_active(choice.live):
         differ = (Change("status", "deregistered", "active"),)
     return choice, differ
@@ -189,22 +193,27 @@ def pin_file(
     service: Service, file: DefinitionFile, image: str | None
 ) -> tuple[str, dict[str, Any]]:
     """Check the file, and put the digest of ``image``, or of its own image, into it. Returns that
-    image, and the contents without their tags. Raises ``InvalidRequest``."""
+    image, and the contents without their tags. ``image`` is ``PENDING_IMAGE`` before a build.
+    Raises ``InvalidRequest``."""
     container = service.definitions.container_of_file(file.contents, file.path)
     placeholders = placeholder_containers(file.contents, file.path, has_image=bool(image))
     if placeholders and container not in placeholders:
         raise InvalidRequest(
-            f"{file.path}: the sidecar {placeholders[0]['name']} has an image placeholder, but "
-            f"--image applies to {container['name']}; set the sidecar's image in the file"
+            f"{file.path}: the sidecar {placeholders[0]['name']} has no image; set its image in "
+            "the file"
         )
     try:
         if not image:
             service.images.check(container.get("image", ""))
     except InvalidRequest as error:
         raise InvalidRequest(f"{file.path}: {error}. Alternatively, pass --image") from error
-    if image or service.images.can_look_up(container["image"]):
+    containers = file.contents["containerDefinitions"]
+    sharing = [one for one in containers if image and one.get("image") == container.get("image")]
+    if image == PENDING_IMAGE:
+        container["image"] = image
+    elif image or service.images.can_look_up(container["image"]):
         container["image"] = service.images.resolve(image or with_tag(container["image"]))
-    for other in placeholders:
+    for other in (*placeholders, *sharing):
         other["image"] = container["image"]
     return container["image"], {key: one for key, one in file.contents.items() if key != "tags"}
 
@@ -213,11 +222,16 @@ def _of_file(
     service: Service, request: Request, file: DefinitionFile
 ) -> tuple[Choice, tuple[Change, ...]]:
     definitions, images, live = service.definitions, service.images, service.definitions.live()
-    image, contents = pin_file(service, file, request.image)
-    differ = changes(definitions.contents(live), contents)
+    image, contents = pin_file(service, file, PENDING_IMAGE if request.source else request.image)
+    shown = set_image(contents, find_containers(contents, PENDING_IMAGE), _NOT_BUILT)
+    differ = changes(definitions.contents(live), shown)
     refusals = tuple(filter(None, [definitions.why_file_self_promoting(contents, file.path)]))
     revisions, serves = Revisions(definitions, images), definitions.serving_digest(live)
-    warnings = tuple(revisions.movable(contents))
+    warnings = (*warn_of_unexpanded_variables(contents, file.path), *revisions.movable(contents))
+    if request.source:
+        return Choice(live, live, "", copy=True, refusals=refusals, warnings=warnings), differ
+    if request.image:
+        warnings += tuple(warn_of_old_sidecars(contents, image, request.image))
     choice = Choice(live, live, image, bool(differ), serves, refusals=refusals, warnings=warnings)
     return revisions.check_replaced_image(choice), differ
 
@@ -348,6 +362,15 @@ def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) 
         f"{stack.lacks('copying a named revision')}, or register the copy yourself: "
         "`quorumshift deploy --task-definition FILE.json`"
     )
+
+
+def check_source_with_definition(service: Service) -> str:
+    """Return why the stacks can't combine a commit with a task definition, or an empty string.
+    That combination came in the same release as ``updateSidecars``."""
+    stack = service.release
+    if stack is None or "updateSidecars" in stack.request_keys:
+        return ""
+    return f"{stack.lacks('--source with --task-definition')}, or build the image and use --image"
 
 
 def without_defaults(

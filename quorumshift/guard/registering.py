@@ -49,7 +49,7 @@ class Registrar:
         if revisions.edits_first_service(self._state, services, data.request, base):
             change |= self._for_other_nodes(change, every_node=bool(data.request.every_node))
             wanted |= change.get("beside", {})
-        elif named and not data.request.image:
+        elif named and not data.request.has_image:
             change |= self._for_earlier_version(data.request, base)
         self._refuse_unfit(services, wanted | {services[0].name: change["to"]})
         return change

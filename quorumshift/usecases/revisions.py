@@ -12,6 +12,12 @@ from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import UPGRADE
+from quorumshift.domain.request.containers import (
+    PENDING_IMAGE,
+    find_containers,
+    set_image,
+    warn_of_old_sidecars,
+)
 from quorumshift.domain.request.images import digest_of, with_digest, with_tag
 from quorumshift.domain.request.preview import changes
 from quorumshift.domain.request.provenance import revision_number
@@ -44,6 +50,7 @@ class Choice:
     ``as_served``: the image was chosen by the digest that served, and not by its tag.
     ``refusals``: why it must not be deployed.
     ``warnings``: where it may differ from what was meant.
+    ``sharing``: the names of the containers that get ``image``, if there are several.
     """
 
     live: str
@@ -55,6 +62,7 @@ class Choice:
     as_served: bool = False
     refusals: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    sharing: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,13 +73,13 @@ class Revisions:
     images: ImageResolver
 
     def choose(self, request: Request, built: str | None = None) -> Choice:
-        """Choose what ``request`` deploys. ``built``: the image built from its commit. Raises
-        ``InvalidRequest`` if the image or the revision does not exist, or if ECS could not start
-        the image."""
+        """Choose what ``request`` deploys. ``built``: the image built from its commit. Before the
+        build, the choice has no image. Raises ``InvalidRequest`` if the image or the revision does
+        not exist, or if ECS could not start the image."""
         definitions, image = self.definitions, built or request.image
         live = definitions.live()
         stack = StackSettings(definitions, live)
-        base, only_settings = self.choose_base(request, stack, has_image=bool(image))
+        base, only_settings = self.choose_base(request, stack, has_image=request.has_image)
         choice = Choice(
             live, base, definitions.image(base), serves=definitions.serving_digest(live)
         )
@@ -79,6 +87,10 @@ class Revisions:
         # Pending settings can be older than an irreversible deployment without undoing it.
         if not only_settings or revision_number(base) in stack.served:
             why = why or definitions.why_not_back(base)
+        if request.task_definition:
+            choice = self._choose_containers(choice, request)
+        if request.source and not built:
+            return replace(choice, image="", copy=True, refusals=(why,) if why else ())
         if why:
             return replace(choice, refusals=(why,))
         if image:
@@ -101,8 +113,35 @@ class Revisions:
             warnings.append(
                 f"{_short(base)} was deregistered, so this deployment uses a copy of it"
             )
-        warnings += self.movable(definitions.contents(base, choice.image))
+        contents = self.render(choice, choice.image)
+        if image:
+            warnings += warn_of_old_sidecars(contents, image, request.image)
+        warnings += self.movable(contents)
         return replace(choice, warnings=tuple(warnings))
+
+    def render(self, choice: Choice, image: str) -> dict[str, Any]:
+        """Return the contents of the chosen revision, with ``image`` as the new image."""
+        return set_image(self.definitions.contents(choice.base, image), choice.sharing, image)
+
+    def _choose_containers(self, choice: Choice, request: Request) -> Choice:
+        """Choose the containers that get the new image. Raises ``InvalidRequest`` if a container
+        would be left without an image."""
+        contents = self.definitions.contents(choice.base)
+        pending = find_containers(contents, PENDING_IMAGE)
+        if pending and choice.image != PENDING_IMAGE:
+            raise InvalidRequest(
+                f"taskDefinition: the sidecar {pending[0]} has no image in {_short(choice.base)}; "
+                "set its image in the task definition file"
+            )
+        if pending and not request.has_image:
+            raise InvalidRequest(
+                f"taskDefinition: {_short(choice.base)} was registered from a file without an "
+                "image; add --image or --source (image or source in a request)"
+            )
+        names = find_containers(contents, choice.image)
+        if len(names) > 1 and (pending or request.update_sidecars):
+            return replace(choice, sharing=names)
+        return choice
 
     def passed_over(self, live: str) -> list[str]:
         """Return a warning if a revision newer than ``live`` changes more than the image, as one
@@ -126,6 +165,7 @@ class Revisions:
     def movable(self, contents: Mapping[str, Any]) -> list[str]:
         """Return a warning if containers of this revision name tags that can move."""
         images = {str(one.get("image") or "") for one in contents["containerDefinitions"]}
+        images.discard(PENDING_IMAGE)
         loose = sorted(one for one in images if not digest_of(one) and self.images.can_move(one))
         text = (
             f"mutable image tag: {comma_list(loose)}. Tasks that start later could run a different "

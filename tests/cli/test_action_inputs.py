@@ -8,6 +8,7 @@ import pytest
 
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.config import load
+from quorumshift.domain.request.containers import PENDING_IMAGE
 from tests.rehearsal.action_runner import ROOT
 from tests.rehearsal.push_workflow import WORKFLOW, inputs_of_push
 
@@ -31,7 +32,7 @@ def registered(folder, images, image):
 
 def test_the_placeholder_is_replaced_wherever_it_occurs(tmp_path):
     assert registered(tmp_path, [PLACEHOLDER, "envoy:1", PLACEHOLDER], URI) == [URI, "envoy:1", URI]
-    assert registered(tmp_path, [PLACEHOLDER], "v2") == ["v2"]
+    assert registered(tmp_path, [PLACEHOLDER], "v2") == [PENDING_IMAGE]
 
 
 @pytest.mark.parametrize(
@@ -40,7 +41,6 @@ def test_the_placeholder_is_replaced_wherever_it_occurs(tmp_path):
         ([PLACEHOLDER], "", "no image was given"),
         ([PLACEHOLDER], "v 2", "a tag can contain only"),
         ([PLACEHOLDER, "<IMAGE2_NAME>"], URI, "several image placeholders"),
-        ([PLACEHOLDER, PLACEHOLDER], "v2", "needs a full image URI"),
     ],
 )
 def test_a_placeholder_that_cannot_be_filled_is_rejected(tmp_path, images, image, problem):

@@ -29,7 +29,7 @@ def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
         (("rollback", "--to", "app:3"), "without a terminal; add --yes"),
         (("deploy", "--yes", "--execution-name", "a b"), "--execution-name 'a b'"),
         (("deploy", "--yes", "--execution-name=-a"), "do not start with '-'"),
-        (("deploy", "--yes", "--source", "x", "--task-definition", "y"), "not allowed with"),
+        (("deploy", "--yes", "--source", "x", "--task-definition", "y"), "cannot be used"),
         (("rollback", "--now", "--deployment-config", "x"), "not allowed with"),
         (("deploy", "--timeout", "soon"), "'soon' is not a valid duration"),
         (("deploy", "--yes", "--config", "/nowhere/q.toml"), "/nowhere/q.toml"),

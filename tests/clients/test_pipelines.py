@@ -150,17 +150,17 @@ def action(team):
     assert (code, runner.outputs["ending"]) == (3, "rolledBack")
     assert team.step(wait="before")[0] == 0  # the loop may have caused a second execution
 
-    team.push("step-fix")
+    team.push("stale")
     edited = json.loads((team.folder / "node-1.json").read_text()) | {"memory": "2048"}
     (team.folder / "task-definition.json").write_text(json.dumps(edited))
+    team.push("0a1b2c3")  # the file still names the previous image
     code, runner = team.step(**inputs_of_a_push(team.folder, "0a1b2c3"))
-    assert (code, team.versions(), "still differ" in runner.told) == (0, {"step-fix"}, False)
+    assert (code, team.versions(), "still differ" in runner.told) == (0, {"0a1b2c3"}, False)
     for task in team.tasks():
         (container,) = task.task_definition["containerDefinitions"]
         assert {"name": "ETCD_NAME", "value": task.service} in container["environment"]
         assert task.task_definition["memory"] == "2048"
 
-    team.push("0a1b2c3")
     team.run("deploy", "--dry-run", "--image", "0a1b2c3")  # what a push without that file asks for
 
 

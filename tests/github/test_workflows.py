@@ -49,5 +49,5 @@ def test_a_push_is_built_only_if_the_configuration_has_a_build(tmp_path):
     assert inputs_of_a_push(tmp_path, "0a1b2c3") == {"image": "0a1b2c3"}
     (tmp_path / "task-definition.json").touch()
     of_file = {"task-definition": "task-definition.json", "every-node": "true"}
-    assert inputs_of_a_push(tmp_path, "0a1b2c3") == of_file
+    assert inputs_of_a_push(tmp_path, "0a1b2c3") == of_file | {"image": "0a1b2c3"}
     assert inputs_of_a_push(ROOT, "0a1b2c3") == {"source": "a/b@0a1b2c3"}

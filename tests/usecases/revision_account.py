@@ -98,6 +98,8 @@ class Account:
     def deploy(self, **request):
         """The state's result. The deployment succeeds, and leaves its mark."""
         state = {"request": to_json(parse_request(request, "config"))}
+        if "source" in request:  # the test has pushed the commit's image
+            state["build"] = {"image": self.images.resolve(request["source"]["commit"])}
         found = state["revision"] = register_task_definition.handler(state, None)
         assert found.keys() <= get_type_hints(Revision).keys(), "the schema must name each key"
         mark = mark_for(

@@ -11,6 +11,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_execution
 from quorumshift.cli.action.aws_cli import PATIENCE, CallFailed, History, call, patiently, register
+from quorumshift.cli.action.images import explain_refusal
 from quorumshift.cli.action.job import add_to_summary, set_output
 from quorumshift.cli.action.request import Asked, BadInput
 from quorumshift.cli.action.rerun import RETRIED, attempt_to_follow
@@ -63,6 +64,8 @@ class ExecutionFollower:
         """
         if self._asked.names_nothing:
             self._log.warning("Redeploying the current revision", _NOTHING_NAMED)
+        for warning in self._asked.warnings:
+            self._log.warning("Check the task definition", warning)
         current = int(self._environment.get("GITHUB_RUN_ATTEMPT") or 1)
         attempt = attempt_to_follow(self._asked, current, self._every)
         self._asked = self._asked.for_attempt(attempt)
@@ -155,6 +158,11 @@ class ExecutionFollower:
             return ExitCode.DEPLOYED  # `when-busy: skip` asks for a job that passes
         else:
             self._log.error(titled(found), found["cause"])
+            commit = self._environment.get("GITHUB_SHA", "")
+            if advice := explain_refusal(
+                json.loads(self._asked.input), str(found["cause"]), commit
+            ):
+                self._log.error("quorumshift", advice)
             self._log.say(again)
         return code_of(ending)
 

@@ -8,10 +8,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from quorumshift.cli.definition_file import names_a_file, placeholder_containers, read_definition
+from quorumshift.cli.action.images import fill_images, warn_of_unchanged_image
+from quorumshift.cli.definition_file import (
+    names_a_file,
+    read_definition,
+    warn_of_unexpanded_variables,
+)
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.console import execution_page
-from quorumshift.domain.request.request import WHEN_BUSY, first_line, parse_image
+from quorumshift.domain.request.request import WHEN_BUSY, first_line
 from quorumshift.files import BadFile
 
 _MACHINE = re.compile(r"arn:aws[a-z-]*:states:[a-z0-9-]+:\d{12}:stateMachine:[\w-]{1,80}", re.ASCII)
@@ -37,6 +42,7 @@ class Asked:
     ``definition``: a task definition from a file, which must be registered first.
     ``wait``: on which side of another step's deployment this one is; empty: it deploys itself.
     ``outcome``: how that other step has ended.
+    ``warnings``: likely mistakes in the task definition file.
     """
 
     machine: str
@@ -47,6 +53,7 @@ class Asked:
     wait: str = ""
     outcome: str = ""
     skip_queue: bool = False
+    warnings: tuple[str, ...] = ()
 
     def naming(self, revision: str) -> Asked:
         """Return the inputs with their task definition file replaced by its registered revision."""
@@ -107,35 +114,24 @@ def asked(environment: Mapping[str, str]) -> Asked:
         _check_waiting(wait, outcome, request)
         return Asked(machine, name, "{}", "", wait=wait, outcome=outcome, skip_queue=skip_queue)
     file = str(request.get("taskDefinition", ""))
-    if names_a_file(file) and "source" in request:
-        raise BadInput("source and task-definition cannot be used together; remove one")
-    try:
-        definition = read_definition(file, environment) if names_a_file(file) else None
-        if definition:
-            _fill_placeholder(definition, file, str(request.get("image", "")))
-    except BadFile as error:
-        raise BadInput(f"task-definition: {error}") from None
-    plain = Asked(machine, name, json.dumps(request, sort_keys=True), "", definition)
-    return replace(plain, console=execution_page(plain.execution))
-
-
-def _fill_placeholder(definition: dict[str, Any], path: str, image: str) -> None:
-    """Replace CodePipeline's image placeholder. Raises ``BadFile`` and ``BadInput``.
-
-    The action doesn't know the service's repository. The state machine expands a bare tag or digest
-    later, but only in the service's own container, so a file with sidecars needs a full URI.
-    """
-    for container in placeholder_containers(definition, path, has_image=bool(image)):
+    has_image = "image" in request or "source" in request
+    is_pinned = _flag(environment, "pinned-image")
+    if is_pinned and (has_image or not file):
+        raise BadInput("pinned-image: requires task-definition, without image or source")
+    definition, warnings = None, []
+    if names_a_file(file):
         try:
-            is_full_uri = bool(parse_image(image).registry)
+            definition = read_definition(file, environment)
+            request |= fill_images(definition, file, request)
+        except BadFile as error:
+            raise BadInput(f"task-definition: {error}") from None
         except InvalidRequest as error:
             raise BadInput(str(error)) from None
-        if not is_full_uri and len(definition["containerDefinitions"]) > 1:
-            raise BadInput(
-                f"image: {path} has several containers, so {container['image']} needs a full "
-                f"image URI, not {image!r}; use <registry>/<name>:<tag>"
-            )
-        container["image"] = image
+        warnings += warn_of_unexpanded_variables(definition, file)
+        if not (has_image or is_pinned):
+            warnings += warn_of_unchanged_image(definition, file, environment)
+    plain = Asked(machine, name, json.dumps(request, sort_keys=True), "", definition)
+    return replace(plain, console=execution_page(plain.execution), warnings=tuple(warnings))
 
 
 def _check_waiting(wait: str, outcome: str, request: Mapping[str, object]) -> None:

@@ -77,7 +77,7 @@ def add_to(command: Any) -> None:
         "--task-definition",
         metavar="REVISION|FILE",
         help="the task definition to deploy: current, previous, an ARN, family:revision, or a JSON "
-        "file to register. The last three can be combined with --image",
+        "file to register. The last three can be combined with --image or --source",
     )
     command.add_argument(
         "--apply-settings",
@@ -202,8 +202,6 @@ def run(options: argparse.Namespace) -> int:
     """Deploy; return the exit code."""
     from quorumshift.cli.definition_file import names_a_file
 
-    if options.source is not None and options.task_definition is not None:
-        return say("deploy", "--source is not allowed with --task-definition", ExitCode.USAGE)
     if options.apply_settings and options.task_definition is not None:
         why = "--apply-settings is not allowed with --task-definition"
         return say("deploy", why, ExitCode.USAGE)
@@ -269,6 +267,7 @@ def _start(
 ) -> int:
     from quorumshift.cli.definition_file import read_definition
     from quorumshift.cli.preview import DefinitionFile, fitted, without_defaults
+    from quorumshift.domain.request.containers import PENDING_IMAGE
 
     file = DefinitionFile(path, read_definition(path, os.environ)) if path else None
     service.use_deployed_configuration()
@@ -287,7 +286,8 @@ def _start(
         if preview.as_served or (stack and "asServed" in stack.request_keys):
             request["asServed"] = True
     if file:
-        request["taskDefinition"] = _registered(service, file, request.pop("image", None), known)
+        image = PENDING_IMAGE if "source" in request else request.pop("image", None)
+        request["taskDefinition"] = _registered(service, file, image, known)
     if known:
         request = without_defaults(request, service.configuration.deployment, known.request)
     else:
@@ -354,6 +354,8 @@ def _previewed(
         too_old = requests.fitted(service, request)[1]
         if not file and not (checked.source or (checked.image and not checked.task_definition)):
             too_old = too_old or requests.why_not_copied(service, request, preview)
+        if checked.source and (file or checked.task_definition):
+            too_old = too_old or requests.check_source_with_definition(service)
         preview = replace(preview, refusals=(too_old,) if too_old else ())
     if goes_back and preview.steps and (minutes := preview.steps[-1].minute):
         offer = f"shifting traffic back takes {minutes} min; add --now to shift it all at once"

@@ -331,7 +331,7 @@ def caught(error: CaughtError) -> Failure:
 def _may_be_rollback(state: DeployState) -> bool:
     """Whether an operator may have requested a rollback. A scheduled deployment is none."""
     request = state.known_request
-    if request is None:
+    if request is None or request.has_image:
         return False
     return (request.task_definition or CURRENT) != CURRENT and request.when_busy != SKIP
 

@@ -20,7 +20,7 @@ _LONGEST_TEXT = 256
 
 KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
-    "applySettings",
+    *("applySettings", "updateSidecars"),
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
     *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms", "allowDegraded"),
 )
@@ -72,8 +72,9 @@ class Source:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A valid request. It has at most one of ``source``, ``image`` and ``task_definition``, or an
-    image for a numbered revision; without any of them the current revision is deployed again.
+    """A valid request. It has at most one of ``source``, ``image`` and ``task_definition``, except
+    that a numbered revision can be combined with either of the others. Without any of them, the
+    current revision is deployed again.
 
     ``deployment_config``: how the traffic moves.
     ``source``: a commit to build and deploy.
@@ -95,6 +96,7 @@ class Request:
     ``every_node``: what the revision changes in the first service is changed in the others too.
     ``ignore_firing_alarms``: alarms that fire before the deployment starts don't roll it back.
     ``allow_degraded``: the old nodes of a blue/green deployment need only a quorum.
+    ``update_sidecars``: containers with the same image as the service's also get the new image.
     """
 
     deployment_config: str
@@ -117,6 +119,12 @@ class Request:
     every_node: bool | None = None
     ignore_firing_alarms: bool | None = None
     allow_degraded: bool | None = None
+    update_sidecars: bool | None = None
+
+    @property
+    def has_image(self) -> bool:
+        """Whether the request supplies the image, directly or as a commit to build."""
+        return bool(self.image or self.source)
 
     @property
     def goes_back(self) -> bool:
@@ -151,12 +159,11 @@ class Request:
             return FOLLOWS
         if self.restart:
             return f"a new task for {self.restart}"
+        where = f" in {self.task_definition}" if self.task_definition else ""
         if self.source:
-            return f"commit {self.source.commit} of {self.source.repository}"
+            return f"commit {self.source.commit} of {self.source.repository}{where}"
         if self.image:
-            return f"image {self.image}" + (
-                f" in {self.task_definition}" if self.task_definition else ""
-            )
+            return f"image {self.image}{where}"
         if self.apply_settings:
             return "the pending settings"
         return f"task definition {self.task_definition or CURRENT}"
@@ -223,6 +230,7 @@ def parse_request(
         every_node=_flag(value, "everyNode") or None,
         ignore_firing_alarms=_flag(value, "ignoreFiringAlarms") or None,
         allow_degraded=_flag(value, "allowDegraded") or None,
+        update_sidecars=_read_update_sidecars(value) or None,
     )
 
 
@@ -381,11 +389,27 @@ def _refuse_several(value: Mapping[str, Any]) -> None:
         )
     given = [key for key in ("source", "image", "taskDefinition") if key in value]
     numbered = ":" in str(value.get("taskDefinition"))
-    if len(given) > 1 and not (given == ["image", "taskDefinition"] and numbered):
+    if len(given) > 1 and not (given[1:] == ["taskDefinition"] and numbered):
         raise InvalidRequest(
             f"{' and '.join(given)}: cannot be used together; keep only {given[0]}, or omit them "
             "all to redeploy the current revision"
         )
+
+
+def _find_image_key(value: Mapping[str, Any]) -> str | None:
+    return next((key for key in ("source", "image") if key in value), None)
+
+
+def _read_update_sidecars(value: Mapping[str, Any]) -> bool:
+    """With ``image`` the default is false, because existing callers expect unchanged sidecars."""
+    replaces_image = "taskDefinition" in value and _find_image_key(value) is not None
+    update = _flag(value, "updateSidecars", default=replaces_image and "source" in value)
+    if update and not replaces_image:
+        raise InvalidRequest(
+            "updateSidecars: requires taskDefinition together with image or source; add them, or "
+            "omit updateSidecars"
+        )
+    return update
 
 
 def _narrow_alarm_override(value: dict[str, Any]) -> dict[str, Any]:
@@ -393,7 +417,7 @@ def _narrow_alarm_override(value: dict[str, Any]) -> dict[str, Any]:
 
     Only a rollback may turn off every alarm, which also bypasses freezes and custom checks.
     """
-    can_be_rollback = "taskDefinition" in value and "image" not in value
+    can_be_rollback = "taskDefinition" in value and not _find_image_key(value)
     if can_be_rollback or not _flag(value, "ignoreAlarms"):
         return value
     return value | {"ignoreAlarms": False, "ignoreFiringAlarms": True}
@@ -418,9 +442,9 @@ def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
             f"{key}: only allowed when rolling back to a previously deployed revision; set "
             f"taskDefinition (for example, to previous), or omit {key}"
         )
-    if "image" in value:
+    if other := _find_image_key(value):
         raise InvalidRequest(
-            f"{key} and image: cannot be used together, because changing the image creates a "
+            f"{key} and {other}: cannot be used together, because changing the image creates a "
             "revision that has never been deployed"
         )
     if value.get("whenBusy") == SKIP:

@@ -112,7 +112,7 @@ def versions_beside(stored: State, services: Services, request: Request, revisio
     """Return the good version in which the first service ran ``revision`` (ARN). Empty unless the
     request goes back to that."""
     first = services[0]
-    if request.image or request.task_definition in (None, CURRENT):
+    if request.has_image or request.task_definition in (None, CURRENT):
         return {}
     if (request.every_node or revision == first.primary.revision) and not goes_back(request):
         return {}

@@ -1,5 +1,6 @@
 """``deploy`` changes a setting on every node, or warns. The simulation's setting is a label."""
 
+import hashlib
 import json
 
 import pytest
@@ -7,9 +8,11 @@ import pytest
 from tests.crash.faults import Fault
 from tests.crash.rolling.judges import OLD
 from tests.engines.rolling.terminal import terminal
+from tests.sample import REPOSITORY
 
 pytestmark = pytest.mark.extended
 
+BUILT = f"{REPOSITORY}@sha256:{hashlib.sha256(b'0a1b2c3').hexdigest()}"
 DEBUG = {"level": "debug"}
 ONLY_THE_FIRST = "the new settings apply only to node-1, not to node-2 and node-3: app.dockerLabels"
 
@@ -89,3 +92,26 @@ def test_a_rollback_with_nothing_left_to_undo_advises_what_status_does(at):
     at.wait(160)
     at.run(0, deploy)
     assert labels(at) == [DEBUG] * 3
+
+
+def read_images(at):
+    return {at.world.aws.source.revisions[task.set.revision] for task in at.world.service.staying}
+
+
+def test_a_commit_and_a_file_without_an_image_reach_every_node(at, tmp_path):
+    described = at.world.aws._definition(taskDefinition=OLD)["taskDefinition"]
+    described["containerDefinitions"][0] |= {"dockerLabels": DEBUG, "image": None}
+    del described["volumes"]
+    (file := tmp_path / "node.json").write_text(json.dumps(described))
+    deploy = f"deploy --yes --source team/sample@0a1b2c3 --task-definition {file} --every-node"
+    assert "(not built yet)" in at.run(0, f"{deploy} --dry-run")
+    first = at.json(0, f"{deploy} --execution-name once")
+    assert read_images(at) == {BUILT}
+    assert labels(at) == [DEBUG] * 3
+    assert at.json(0, f"{deploy} --execution-name once")["revision"] == first["revision"]
+
+
+def test_a_commit_in_an_earlier_revision_does_not_roll_the_other_nodes_back(at):
+    at.run(0, f"deploy --yes --task-definition {revision(at, DEBUG)} --every-node")
+    at.run(0, f"deploy --yes --source team/sample@0a1b2c3 --task-definition {OLD}")
+    assert read_images(at) == {BUILT}

@@ -1,0 +1,82 @@
+"""Combines a task definition file with the image that the action deploys.
+
+The action knows neither the service's container nor its repository. So it registers the file, and
+the state machine registers a copy that has the new image.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from quorumshift.cli.definition_file import has_codepipeline_placeholder, placeholder_containers
+from quorumshift.domain.releases import UPGRADE
+from quorumshift.domain.request.containers import PENDING_IMAGE
+from quorumshift.domain.request.images import private_registry, repository_of
+from quorumshift.domain.request.request import parse_image
+
+_SHORT_SHA = 7
+_OLD_STACK_ERRORS = ("source and taskDefinition: cannot be used", "updateSidecars: unknown key")
+_HOW_TO_PIN = (
+    "If the file pins its image on purpose, set PINNED_IMAGE to true in the example workflow, or "
+    "pass pinned-image: true instead of image in your own"
+)
+
+
+def fill_images(
+    definition: dict[str, Any], path: str, request: Mapping[str, object]
+) -> dict[str, object]:
+    """Give every container an image that ECS accepts, and return the keys to add to the request.
+    Raises ``BadFile`` and ``InvalidRequest``."""
+    image = str(request.get("image", ""))
+    unset = placeholder_containers(definition, path, has_image=bool(image) or "source" in request)
+    is_full_uri = bool(image and parse_image(image).registry)
+    # A missing image may be a mistake in a sidecar, which only the state machine can detect.
+    fill_now = is_full_uri and all(map(has_codepipeline_placeholder, unset))
+    for container in unset:
+        container["image"] = image if fill_now else PENDING_IMAGE
+    images = [str(container["image"]) for container in definition["containerDefinitions"]]
+    # Older stacks would leave the sidecars unchanged. They reject this key instead.
+    return {"updateSidecars": True} if image and _may_affect_sidecars(images, image) else {}
+
+
+def _may_affect_sidecars(images: list[str], new: str) -> bool:
+    if PENDING_IMAGE in images:
+        return len(images) > 1
+    likely_own = [
+        image
+        for image in images
+        if private_registry(image.partition("/")[0]) or repository_of(image) == repository_of(new)
+    ]
+    return any(images.count(image) > 1 for image in likely_own or images if image != new)
+
+
+def warn_of_unchanged_image(
+    definition: Mapping[str, Any], path: str, environment: Mapping[str, str]
+) -> list[str]:
+    """Return a warning if a push deploys a file whose images don't mention the pushed commit. This
+    isn't an error, because an earlier step may have written a new digest or version to the file."""
+    commit = environment.get("GITHUB_SHA", "")[:_SHORT_SHA]
+    has_commit = any(commit in str(one["image"]) for one in definition["containerDefinitions"])
+    if has_commit or environment.get("GITHUB_EVENT_NAME") != "push":
+        return []
+    return [
+        f"This job deploys the image in {path}, which may not contain the pushed commit {commit}. "
+        "To deploy the commit, copy the current deploy.yml, or set the image or source input. If "
+        "the file already has the right image, set pinned-image: true."
+    ]
+
+
+def explain_refusal(request: Mapping[str, Any], cause: str, commit: str) -> str:
+    """Return advice if the state machine couldn't put the new image into the requested revision,
+    or an empty string. ``commit`` is the commit that started the workflow."""
+    if ":" not in request.get("taskDefinition", ""):
+        return ""
+    if any(error in cause for error in _OLD_STACK_ERRORS):
+        return (
+            "The service's stacks are older than this action, and can't put the new image into "
+            f"this task definition; {UPGRADE}."
+        )
+    if request.get("image") == commit and "image: " in cause and commit in cause:
+        return f"Push the commit's image before this step. {_HOW_TO_PIN}."
+    return ""

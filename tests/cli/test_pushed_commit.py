@@ -1,0 +1,205 @@
+"""A push combines the settings in task-definition.json with the pushed commit's image."""
+
+import json
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+from moto import mock_aws
+
+from quorumshift.cli import preview
+from quorumshift.cli.action.images import explain_refusal
+from quorumshift.cli.action.request import BadInput, asked
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.releases import StackRelease
+from quorumshift.domain.request.containers import PENDING_IMAGE
+from quorumshift.domain.request.request import KEYS, parse_request
+from tasks import register_task_definition
+from tests.rehearsal.push_workflow import inputs_of_push
+from tests.usecases.revision_account import OWN, Account
+
+COMMIT = "b" * 32
+SOURCE = {"repository": "team/app", "commit": COMMIT}
+FILE, STALE, ENVOY = "task-definition.json", f"{OWN}:deleted", "envoy:1"
+
+
+@pytest.fixture(autouse=True)
+def checkout(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("tests.rehearsal.push_workflow.ROOT", tmp_path)
+
+
+@pytest.fixture
+def account(monkeypatch):
+    with mock_aws():
+        created = Account("old")
+        created.built = f"{OWN}@{created.push(COMMIT)}"
+        monkeypatch.setattr(register_task_definition, "wiring", lambda: created)
+        yield created
+
+
+def write_file(level="debug", **images):
+    settings = {"memory": 128, "environment": [{"name": "LEVEL", "value": level}]}
+    containers = [{"name": name, "image": image, **settings} for name, image in images.items()]
+    contents = {"family": "app", "containerDefinitions": containers}
+    Path(FILE).write_text(json.dumps(contents))
+    return contents
+
+
+def read_inputs(inputs, event="push"):
+    inputs = {"state-machine": "arn:aws:states:us-east-1:123456789012:stateMachine:a", **inputs}
+    variables = {f"QUORUMSHIFT_{key.upper().replace('-', '_')}": inputs[key] for key in inputs}
+    return asked(
+        {"GITHUB_RUN_ID": "7", "GITHUB_SHA": COMMIT, "GITHUB_EVENT_NAME": event} | variables
+    )
+
+
+def read_push():
+    return read_inputs(inputs_of_push("team/app", COMMIT, Path.cwd()))
+
+
+def push(account):
+    inputs = read_push()
+    revision = account.definitions.register_file(inputs.definition)
+    return account.deploy(**json.loads(inputs.naming(revision).input))
+
+
+def read_live(account, key):
+    return [one[key] for one in account.definitions.contents(account.live)["containerDefinitions"]]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("configuration", ["", "[build]"])
+@pytest.mark.parametrize("image", [STALE, None, "<IMAGE1_NAME>", "${REGISTRY}/app:${TAG}"])
+def test_a_push_deploys_its_image_with_the_files_settings(account, configuration, image):
+    Path("quorumshift.toml").write_text(configuration)
+    write_file(proxy=ENVOY, app=image, worker=image)
+    assert "will keep" not in push(account).warns
+    assert read_live(account, "image") == [ENVOY, account.built, account.built]
+    assert read_live(account, "memory") == [128] * 3
+
+
+@pytest.mark.extended
+def test_a_pinned_image_is_deployed_even_with_a_build(account, monkeypatch):
+    monkeypatch.setenv("PINNED_IMAGE", "true")
+    Path("quorumshift.toml").write_text("[build]")
+    write_file(app=f"{OWN}:old")
+    push(account)
+    assert account.runs == account.old
+    assert account.variables == {"LEVEL": "debug"}
+
+
+def test_pinning_without_a_file_fails(monkeypatch):
+    monkeypatch.setenv("PINNED_IMAGE", "true")
+    with pytest.raises(BadInput, match="no such file"):
+        read_push()
+
+
+def test_pinning_and_passing_an_image_fails():
+    with pytest.raises(BadInput, match="pinned-image: requires"):
+        read_inputs({"task-definition": FILE, "image": "v2", "pinned-image": "true"})
+
+
+@pytest.mark.extended
+def test_a_push_without_its_image_fails_and_explains_pinning(account):
+    with pytest.raises(InvalidRequest) as error:
+        account.deploy(**(request := {"image": "c" * 40, "taskDefinition": "app:1"}))
+    assert "PINNED_IMAGE" in explain_refusal(request, str(error.value), "c" * 40)
+
+
+@pytest.mark.extended
+def test_a_sidecar_without_an_image_is_refused(account):
+    write_file(app=STALE, proxy=None)
+    with pytest.raises(InvalidRequest, match="the sidecar proxy has no image"):
+        push(account)
+
+
+def test_a_sidecar_with_its_own_placeholder_is_refused():
+    write_file(app=None, proxy="${REGISTRY}/envoy:1")
+    with pytest.raises(BadInput, match="several image placeholders"):
+        read_push()
+
+
+@pytest.mark.extended
+def test_an_intermediate_revision_cannot_be_deployed_without_an_image(account):
+    with pytest.raises(InvalidRequest, match="add --image or --source"):
+        account.deploy(taskDefinition=account.register(PENDING_IMAGE))
+
+
+@pytest.mark.extended
+def test_a_request_without_update_sidecars_keeps_their_image_and_warns(account):
+    revision = account.definitions.register_file(write_file(app=STALE, worker=STALE))
+    assert "worker will keep" in account.deploy(image=COMMIT, taskDefinition=revision).warns
+    assert read_live(account, "image") == [account.built, STALE]
+
+
+@pytest.mark.extended
+def test_the_cli_updates_a_sidecar_that_shares_the_image(account):
+    file = preview.DefinitionFile(FILE, write_file(app=STALE, worker=STALE, proxy=ENVOY))
+    _, contents = preview.pin_file(account, file, COMMIT)
+    images = [one["image"] for one in contents["containerDefinitions"]]
+    assert images == [account.built, account.built, ENVOY]
+
+
+@pytest.mark.parametrize(
+    "images", [{"app": None}, {"app": STALE, "init": "busybox:1", "chown": "busybox:1"}]
+)
+def test_a_push_that_updates_no_sidecar_needs_no_new_request_key(images):
+    write_file(**images)
+    assert "updateSidecars" not in read_push().input
+
+
+@pytest.mark.parametrize(
+    "cause", ["source and taskDefinition: cannot be used together", "updateSidecars: unknown key"]
+)
+def test_the_action_explains_an_older_stacks_refusal(cause):
+    assert "upgrade the stacks" in explain_refusal({"taskDefinition": "app:2"}, cause, COMMIT)
+    assert explain_refusal({"taskDefinition": "previous"}, cause, COMMIT) == ""
+
+
+def test_the_cli_refuses_a_commit_with_a_task_definition_on_an_older_stack():
+    service = Mock(release=StackRelease("0.6.0", tuple(set(KEYS) - {"updateSidecars"})))
+    assert "upgrade the stacks" in preview.check_source_with_definition(service)
+
+
+def test_an_older_workflow_gets_a_warning_unless_the_image_is_intended():
+    inputs = {"task-definition": FILE}
+    write_file(app=STALE)
+    assert "may not contain the pushed commit" in read_inputs(inputs).warnings[0]
+    assert read_inputs(inputs | {"pinned-image": "true"}).warnings == ()
+    assert read_inputs(inputs, "workflow_dispatch").warnings == ()
+    write_file(app=f"{OWN}:sha-{COMMIT[:7]}")
+    assert read_inputs(inputs).warnings == ()
+
+
+def test_an_unexpanded_variable_gets_a_warning_without_its_value():
+    write_file("hunter2@${HOST}", app=STALE)
+    (warning,) = read_push().warnings
+    assert "app.environment.LEVEL" in warning
+    assert "hunter2" not in warning
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        {"asServed": True},
+        {"skipSnapshot": True},
+        {"skipBake": True},
+        {"taskDefinition": "previous"},
+        {"image": "v2"},
+    ],
+)
+def test_a_commit_cannot_be_combined_with_a_rollback_or_an_image(more):
+    with pytest.raises(InvalidRequest, match="cannot be used together"):
+        parse_request({"source": SOURCE, "taskDefinition": "app:2", **more}, "config")
+
+
+def test_ignore_alarms_does_not_turn_a_commit_into_a_rollback():
+    request = {"source": SOURCE, "taskDefinition": "app:2", "ignoreAlarms": True}
+    assert not parse_request(request, "config").is_rollback
+
+
+@pytest.mark.parametrize("target", [{"image": "v2"}, {"taskDefinition": "app:2"}])
+def test_update_sidecars_requires_both_a_revision_and_an_image(target):
+    with pytest.raises(InvalidRequest, match="updateSidecars: requires"):
+        parse_request({"updateSidecars": True, **target}, "config")
