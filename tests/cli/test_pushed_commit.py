@@ -10,6 +10,7 @@ from moto import mock_aws
 from quorumshift.cli import preview
 from quorumshift.cli.action.images import explain_refusal
 from quorumshift.cli.action.request import BadInput, asked
+from quorumshift.cli.commands.deploy import _registered
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import StackRelease
 from quorumshift.domain.request.containers import PENDING_IMAGE
@@ -139,6 +140,19 @@ def test_the_cli_updates_a_sidecar_that_shares_the_image(account):
     _, contents = preview.pin_file(account, file, COMMIT)
     images = [one["image"] for one in contents["containerDefinitions"]]
     assert images == [account.built, account.built, ENVOY]
+
+
+@pytest.mark.extended
+def test_repeating_a_build_under_the_same_execution_name_requires_the_same_file(account):
+    def read_file(level):
+        return preview.DefinitionFile(FILE, write_file(level, app=STALE) | {"networkMode": "host"})
+
+    _, contents = preview.pin_file(account, read_file("debug"), PENDING_IMAGE)
+    revision = account.definitions.register_file(contents)
+    execution = Mock(request={"taskDefinition": revision})
+    assert _registered(account, read_file("debug"), PENDING_IMAGE, execution) == revision
+    with pytest.raises(InvalidRequest, match="its task definition differs"):
+        _registered(account, read_file("trace"), PENDING_IMAGE, execution)
 
 
 @pytest.mark.parametrize(

@@ -105,10 +105,9 @@ def test_a_commit_and_a_file_without_an_image_reach_every_node(at, tmp_path):
     (file := tmp_path / "node.json").write_text(json.dumps(described))
     deploy = f"deploy --yes --source team/sample@0a1b2c3 --task-definition {file} --every-node"
     assert "(not built yet)" in at.run(0, f"{deploy} --dry-run")
-    first = at.json(0, f"{deploy} --execution-name once")
+    at.run(0, deploy)
     assert read_images(at) == {BUILT}
     assert labels(at) == [DEBUG] * 3
-    assert at.json(0, f"{deploy} --execution-name once")["revision"] == first["revision"]
 
 
 def test_a_commit_in_an_earlier_revision_does_not_roll_the_other_nodes_back(at):
