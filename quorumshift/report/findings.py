@@ -20,7 +20,6 @@ from quorumshift.report.reading import (
     failures,
     is_declared,
     last_poll,
-    nodes,
     phase,
     phase_text,
     ruled,
@@ -181,9 +180,9 @@ def _failures(document: Document) -> Iterator[Finding]:
 
 
 def _cluster(document: Document) -> Iterator[Finding]:
-    votes = [str(node["colour"]) for node in nodes(document) if node["standing"] == "voter"]
-    counts = {colour: votes.count(colour) for colour in sorted(set(votes))}
     view = view_of(document)
+    votes = [str(node["colour"]) for node in view.observed_nodes() if node["standing"] == "voter"]
+    counts = {colour: votes.count(colour) for colour in sorted(set(votes))}
     words = view.sides() | {"none": view.without_task}
     text = ", ".join(f"{many} {words.get(colour, colour)}" for colour, many in counts.items())
     said = table(table(document, "observation"), "verdict")

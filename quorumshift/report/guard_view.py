@@ -161,6 +161,20 @@ class GuardView(View):
     def names(self, seen: ClusterObservation, before: Nodes | None) -> Nodes:
         return Nodes(seen, before, by_task=True)
 
+    def observed_nodes(self) -> list[Document]:
+        """The guard marks a task green unless ECS wants to replace it. That includes the tasks of
+        services that haven't been updated yet, so show those as old."""
+        nodes = super().observed_nodes()
+        if self.sides()["green"] != self.new:
+            return nodes
+        old = {key for key in self._labels if table(self._labels, key).get("new") is False}
+        return [
+            {**node, "colour": "blue"}
+            if node["colour"] == "green" and str(node["address"]) in old
+            else node
+            for node in nodes
+        ]
+
     def old_tasks(self, first: ClusterObservation) -> set[str]:
         """A tool updates one service after the other, and until its turn a task is not outdated,
         so it is green. The locks have kept the first voters, so those have the old version."""

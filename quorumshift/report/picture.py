@@ -24,7 +24,6 @@ from quorumshift.report.reading import (
     build_line,
     checks,
     failures,
-    nodes,
     short,
     stages,
     texts,
@@ -272,7 +271,7 @@ def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
     """The voters and learners by colour, and what the last poll found wrong."""
     said, view = verdict(document), view_of(document)
     leader = table(said, "evidence").get("leader")
-    members = [node for node in nodes(document) if node["standing"] in ("voter", "learner")]
+    members = [node for node in view.observed_nodes() if node["standing"] in ("voter", "learner")]
     members.sort(key=lambda node: (str(node["colour"]), -len(str(node["standing"]))))
     for colour, same in groupby(members, key=lambda node: str(node["colour"])):
         rows = [_standings(standing, list(those), leader) for standing, those in _grouped(same)]

@@ -13,7 +13,7 @@ from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.messages.rollback import VersionNames, revisions_of
 from quorumshift.report.nodes import Nodes
-from quorumshift.report.reading import Document, approval, sentence, short, stages, traffic
+from quorumshift.report.reading import Document, approval, nodes, sentence, short, stages, traffic
 from quorumshift.states import STATES
 
 
@@ -125,6 +125,10 @@ class View:
     def label(self, address: str, number: str) -> dict[str, Any]:
         """The name of a node, and further keys of it. ``number``: from :meth:`names`."""
         return {"name": number}
+
+    def observed_nodes(self) -> list[Document]:
+        """Return the nodes as last observed. :meth:`sides` gives the meaning of their colours."""
+        return nodes(self.document)
 
     def old_tasks(self, first: ClusterObservation) -> set[str]:
         """The tasks of the old version, if the first observation's colours do not tell them."""
