@@ -1,4 +1,4 @@
-"""``make bench``: measures, and prints the rows. docs/internals/performance.md keeps a few of them.
+"""``make bench``: measures, and prints the rows. benchmarks/README.md keeps a few of them.
 
 python -m benchmarks --only handover --runs 50 --kills 10
 python -m benchmarks --only faults --match kill-green
@@ -77,13 +77,13 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "--publish",
         action="store_true",
-        help="write the comparison's tables to docs/internals/performance.md",
+        help="update the comparison in docs/internals/performance.md and benchmarks/README.md",
     )
     options = parser.parse_args()
     if options.publish and (options.only != "comparison" or options.match):
         parser.error("--publish needs --only comparison, without --match")
     if options.only == "comparison" and not comparison.select(options.match):
-        parser.error(f"no scenario matches {options.match!r}; see docs/internals/performance.md")
+        parser.error(f"no scenario matches {options.match!r}; see benchmarks/README.md")
     return options
 
 

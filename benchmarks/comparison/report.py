@@ -1,4 +1,4 @@
-"""Runs the scenarios, and formats the results as the tables of the performance page."""
+"""Runs the scenarios, and formats the results as Markdown tables."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from benchmarks.comparison.team import Approach, Team
 from benchmarks.page import ROOT, Section, table
 
 SIZES = (3, 5)
-PAGE = ROOT / "docs/internals/performance.md"
+TOTALS_PAGE = ROOT / "docs/internals/performance.md"
+DETAILS_PAGE = ROOT / "benchmarks/README.md"
 START, END = "<!-- comparison: generated -->\n", "<!-- comparison: end -->\n"
 
 
@@ -120,8 +121,16 @@ def details(size: int, results: Results) -> str:
     return table((f"Scenario, with {size} nodes", "Times in two years", *Approach), rows)
 
 
-def publish(tables: str, page: Path = PAGE) -> None:
-    """Replace the generated part of the performance page."""
+def publish(
+    tables: str, totals_page: Path = TOTALS_PAGE, details_page: Path = DETAILS_PAGE
+) -> None:
+    """Write the first table, which has the totals, to one page and the rest to the other."""
+    first, _, rest = tables.partition("\n\n")
+    _replace_generated_part(totals_page, f"{first}\n")
+    _replace_generated_part(details_page, rest)
+
+
+def _replace_generated_part(page: Path, tables: str) -> None:
     text = page.read_text(encoding="utf-8")
     if START not in text or END not in text:
         raise ValueError(f"{page} needs the lines {START.strip()} and {END.strip()}; restore them")

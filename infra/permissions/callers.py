@@ -130,7 +130,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ("policy",): Needs(
         "cloudformation:GetTemplate ListStackResources ecs:DescribeServices DescribeTaskDefinition",
         note="`GetTemplate` is needed only for `--guard`. Without the other permissions, the "
-        "command still prints a [policy](policies.md), and warns you about the resources that it "
+        "command still prints a policy, and warns you about the resources that it "
         "couldn't look up.",
     ),
     ("selftest",): Needs(

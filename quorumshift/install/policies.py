@@ -1,6 +1,6 @@
 """Writes the IAM policies for installing one guard, and for being on call for it.
 
-docs/reference/policies.md names all that they reach beyond that guard.
+docs/reference/permissions.md names all that they reach beyond that guard.
 """
 
 from __future__ import annotations

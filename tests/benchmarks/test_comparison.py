@@ -86,15 +86,17 @@ def test_the_tables_weight_scenarios_and_highlight_where_the_guard_loses():
 
 
 def test_publishing_replaces_only_the_generated_part(tmp_path):
-    page = tmp_path / "page.md"
-    page.write_text(f"before\n{report.START}old\n{report.END}after\n")
-    report.publish("new\n", page)
-    assert page.read_text() == f"before\n{report.START}\nnew\n\n{report.END}after\n"
+    totals, details = tmp_path / "totals.md", tmp_path / "details.md"
+    for page in (totals, details):
+        page.write_text(f"before\n{report.START}old\n{report.END}after\n")
+    report.publish("sums\n\nthree\n\nfive\n", totals, details)
+    assert totals.read_text() == f"before\n{report.START}\nsums\n\n{report.END}after\n"
+    assert details.read_text() == f"before\n{report.START}\nthree\n\nfive\n\n{report.END}after\n"
 
 
 @pytest.mark.extended
 def test_the_page_has_the_current_unguarded_results():
-    page = report.PAGE.read_text(encoding="utf-8")
+    page = report.DETAILS_PAGE.read_text(encoding="utf-8")
     for scenario in SCENARIOS:
         results = (report.run(scenario, approach, 3) for approach in (PLAIN, SERIAL, CAREFUL))
         cells = " | ".join(result.cell() for result in results)

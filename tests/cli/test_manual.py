@@ -39,7 +39,7 @@ def test_the_index_links_to_every_page():
         ("operations", "reference"),
         ("reference/operations.md", "reference"),
         ("blue-green/operations", "blue-green"),
-        ("../blue-green/operations.md#monitoring", "blue-green"),
+        ("../blue-green/operations.md#paging", "blue-green"),
     ],
 )
 def test_the_folder_selects_between_pages_with_the_same_file_name(
@@ -47,10 +47,10 @@ def test_the_folder_selects_between_pages_with_the_same_file_name(
 ):
     for parent in ("reference", "blue-green"):
         (tmp_path / "docs" / parent).mkdir(parents=True)
-        (tmp_path / "docs" / parent / "operations.md").write_text(f"# Monitoring\n{parent}")
+        (tmp_path / "docs" / parent / "operations.md").write_text(f"# Paging\n{parent}")
     monkeypatch.setattr("quorumshift.bundle.root", lambda: tmp_path)
     assert main(["manual", name]) == 0
-    assert capsys.readouterr().out == f"# Monitoring\n{folder}\n"
+    assert capsys.readouterr().out == f"# Paging\n{folder}\n"
 
 
 def test_every_page_resolves_by_its_full_path_and_every_redirect_has_a_target(capsys):
@@ -87,6 +87,12 @@ def test_no_old_name_hides_a_page_or_section():
         ("rolling#other-peoples-deployments", "quorumshift wait --"),
         ("guard#the-bake", "## The bake"),
         ("guard#changes-that-go-one-way", "| Irreversible upgrades |"),
+        ("docs/reference/policies.md", "quorumshift policy on-call"),
+        ("policies#size", "--part 1"),
+        ("before-you-install#if-the-test-is-killed", "selftest --clean"),
+        ("runbook#restore-the-cluster", "quorumshift recover"),
+        ("upgrading#from-030", "CHANGELOG.md#upgrading-from-030"),
+        ("performance#stock-servers", "benchmarks/README.md"),
         ("docs/recovery.md", "## By hand"),
     ],
 )

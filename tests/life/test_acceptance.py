@@ -2,6 +2,19 @@
 
 The operator uses only commands from the manual. The test runs this module as a program, because a
 process can hold only one simulated AWS. Pass ``-s`` to pytest to follow the transcript.
+
+Some bugs appear only once a service has a history, so one cluster goes through all these steps:
+
+1. Create the service with quorumshift 0.6.0, deploy v2, and upgrade quorumshift.
+2. Change an environment variable and apply it.
+3. Deploy v3 with a migration, while a scheduled deployment starts.
+4. Deploy v4 and roll it back.
+5. Delete the serving image, lose the leader, and deploy a fix.
+6. Scale to five nodes, and receive a retirement notice for every task.
+7. Remove the service, and check which resources remain.
+
+Between steps, the test checks each task's image, environment variable, traffic, vote and lock, and
+reads back every write acknowledged so far.
 """
 
 from __future__ import annotations

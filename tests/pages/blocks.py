@@ -16,6 +16,8 @@ PAGES = (
     ROOT / "SECURITY.md",
     *sorted((ROOT / ".github" / "ISSUE_TEMPLATE").glob("*.md")),
     *sorted((ROOT / "docs").rglob("*.md")),
+    ROOT / "benchmarks" / "README.md",
+    *sorted((ROOT / "examples").glob("http/*/README.md")),
     *sorted((ROOT / "packages").glob("*/README.md")),
 )
 _ENDS = {"|", "&&", ";", "||"}

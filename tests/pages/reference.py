@@ -254,10 +254,6 @@ def _needs(needs: callers.Needs) -> str:
     return f"{includes}{_actions(needs.each())}.\n\n{needs.note}".strip()
 
 
-def _role_table(rows: Iterable[str]) -> str:
-    return "\n".join(("| Functions | Actions |", "| --- | --- |", *rows))
-
-
 def _commands() -> dict[tuple[str, ...], callers.Needs]:
     """Add the actions that the doctor's queries declare, unless `status` needs them too."""
     of_status = {
@@ -268,35 +264,24 @@ def _commands() -> dict[tuple[str, ...], callers.Needs]:
     return {**callers.COMMANDS, ("doctor",): doctor}
 
 
-def _shared_roles() -> Iterator[str]:
-    roles: dict[str, list[FunctionSpec]] = {}
-    for spec in FUNCTIONS_OF["rolling"].values():
-        roles.setdefault(spec.role or spec.name, []).append(spec)
-    for specs in roles.values():
-        actions = {action_of(action) for spec in specs for action in spec.actions}
-        if changes := sorted(action for action in actions if not _READS.match(action)):
-            yield f"| {', '.join(sorted(spec.name for spec in specs))} | {_actions(changes)} |"
+def _granted_actions(specs: Iterable[FunctionSpec]) -> set[str]:
+    return {action_of(action) for spec in specs for action in spec.actions}
+
+
+def _list_writes(specs: Iterable[FunctionSpec]) -> str:
+    return _actions(sorted(one for one in _granted_actions(specs) if not _READS.match(one)))
 
 
 def permissions() -> str:
-    """docs/reference/permissions.md."""
-    holders: dict[str, set[str]] = {}
-    for spec in EVERY_SPEC:
-        for action in spec.actions:
-            holders.setdefault(action_of(action), set()).add(spec.name)
-    changes: dict[str, list[str]] = {}
-    for action in sorted(holders):
-        if not _READS.match(action):
-            changes.setdefault(", ".join(sorted(holders[action])), []).append(action)
-    return _page(
-        "Permissions",
-        "This page lists the IAM permissions that you need for each command, and those that "
-        "quorumshift's Lambda functions have. For a guard, you can [generate a complete "
-        "policy](policies.md) instead of writing one.\n\nTo keep the lists short, each service "
+    """docs/reference/permissions.md. The text above the marker isn't generated, and is kept."""
+    page = (ROOT / "docs/reference/permissions.md").read_text(encoding="utf-8")
+    parts = (
+        page[: page.index(_MARK)] + _MARK,
+        "## Commands",
+        "To keep the lists short, each service "
         "prefix appears once: `ecs:ListTasks`, `StopTask` means `ecs:ListTasks` and "
         "`ecs:StopTask`. `<name>` is your `service.name`. The *evidence log group*, "
         "`/quorumshift/<ECS service>/evidence`, records hook results, approvals and stops.",
-        "## Commands",
         "The lists assume the `codedeploy` engine. Adjust them if you use "
         "[the `ecs` engine](#with-the-ecs-engine) or [the guard](#with-the-guard).",
         f"These commands don't need an AWS account: {_codes(callers.WITHOUT_AWS)}.",
@@ -306,21 +291,20 @@ def permissions() -> str:
         "### With the guard",
         f"Replace the CodeDeploy and load balancer actions above with {_needs(callers.ROLLING)}",
         "## Functions",
-        "Each blue/green Lambda function has its own role, scoped to your service's "
-        "resources wherever IAM allows it. The table shows the write permissions for the "
-        "`codedeploy` and `ecs` engines. To see the full policies, including read permissions and "
-        "those that depend on your configuration, run `quorumshift synth` and read the templates.",
-        _role_table(f"| {names} | {_actions(actions)} |" for names, actions in changes.items()),
-        "The guard's functions share a role when they need similar permissions. Each row "
-        "shows one role's write permissions:",
-        _role_table(_shared_roles()),
+        "The roles of quorumshift's Lambda functions are scoped to your service's resources "
+        "wherever IAM allows it. Between them, they have the write permissions below. To see each "
+        "role's policy, including read permissions and those that depend on your configuration, "
+        "run `quorumshift synth` and read the templates.",
+        f"- **Blue/green:** {_list_writes(EVERY_SPEC)}.\n"
+        f"- **Guard:** {_list_writes(FUNCTIONS_OF['rolling'].values())}.",
         "These actions have to be granted on `*` rather than on specific resources: "
-        f"{_actions(sorted(WITHOUT_RESOURCE & holders.keys()))}.",
+        f"{_actions(sorted(WITHOUT_RESOURCE & _granted_actions(EVERY_SPEC)))}.",
         "If other services share your ECS cluster, enable ECS managed tags on them. "
         "Otherwise the functions' `ecs:StopTask` permission covers their tasks too. On a shared "
         "load balancer, CodeDeploy or ECS is allowed to modify any listener rule, unless you "
         "adopt both listeners or let quorumshift's stacks create the rules.",
     )
+    return "\n\n".join(parts) + "\n"
 
 
 GENERATED: Mapping[str, Callable[[], str]] = {

@@ -125,7 +125,7 @@ SITUATIONS = {
     (RUNBOOK, "The quorum is lost", "status"): after(hangs(2, 3), 60),
     (RUNBOOK, "A hotfix must go out now", "resume"): after(DEPLOYS, 120),
     (RUNBOOK, "A hotfix must go out now", "status"): after(hangs(1, 2, 3), DEPLOYS, 120),
-    (RUNBOOK, "Data was lost", "recover"): emptied,
+    ("docs/reference/recovery.md", "Restore a snapshot", "recover"): emptied,
     (RUNBOOK, "The guard is broken", "status"): after(hangs(1, 2, 3), 60),
     ("docs/deploy.md", "A bad version", "watch"): guarded(deploying_for=1, faults=CRASHES, code=3),
 }
@@ -168,7 +168,7 @@ def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tm
         assert at.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
     named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
     found = sections((ROOT / RUNBOOK).read_text())
-    restores = ("restore-the-cluster", "data-was-lost", guard.NO_SNAPSHOT)
+    restores = ("data-was-lost", guard.NO_SNAPSHOT)
     assert [*found] == ["runbook", *named, *restores, guard.HOTFIX, guard.BROKEN]
 
 

@@ -1,4 +1,10 @@
-"""Decides when the daily snapshot is saved, and whether it continues the last one's series."""
+"""Decides when the daily snapshot is saved, and whether it continues the last one's series.
+
+Daily snapshots are stored as ``daily/<series>/<time>.db``. A *series* is a folder of snapshots
+taken from the same cluster, with no reset of its data in between. A series ends when the cluster ID
+changes or the Raft log gets shorter, for example after a restore or after the volumes were wiped.
+An observe-only guard starts a new series automatically.
+"""
 
 from __future__ import annotations
 
