@@ -26,10 +26,13 @@ def test_the_page_is_current(page: str) -> None:
 
 
 def test_the_diagram_leads_from_the_build_to_both_ends() -> None:
-    ways = dict(line.strip().split(" --> ") for line in diagram().splitlines()[1:])
-    assert ways["StartBuild"] == "RegisterTaskDefinition"
-    assert {"VerifyOutcome", "StopDeployment"} <= set(ways["PollDeployment"].split(" & "))
-    assert ways["VerifyRollback"] == "RolledBack([RolledBack])"
+    arrows = {line.strip() for line in diagram().splitlines()}
+    assert arrows >= {
+        "StartBuild --> RegisterTaskDefinition",
+        "PollDeployment -->|succeeded| VerifyOutcome",
+        "PollDeployment -->|alarm, failure or timeout| StopDeployment",
+        "VerifyRollback --> RolledBack([RolledBack])",
+    }
 
 
 def test_every_option_has_a_help_text() -> None:

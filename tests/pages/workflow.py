@@ -14,6 +14,21 @@ SHOWN = (
     *("PollDeployment", "VerifyOutcome", "Deployed"),
     *("StopDeployment", "PollRollback", "VerifyRollback", "RolledBack"),
 )
+BRANCHES = {
+    "ValidateRequest": {"StartBuild": "a commit", "RegisterTaskDefinition": "an image or revision"},
+    "PollDeployment": {
+        "VerifyOutcome": "succeeded",
+        "StopDeployment": "alarm, failure or timeout",
+        "PollDeployment": "wait",
+    },
+    "StopDeployment": {"VerifyOutcome": "had already succeeded", "PollRollback": "stopped"},
+    "PollRollback": {
+        "VerifyRollback": "done",
+        "VerifyOutcome": "too late to stop",
+        "PollRollback": "wait",
+    },
+}
+"""The label of each arrow that leaves a state with several successors."""
 
 
 def _after(states: dict, name: str) -> Iterator[str]:
@@ -40,8 +55,13 @@ def diagram() -> str:
     def node(name: str) -> str:
         return name if states[name]["Type"] == "Task" else f"{name}([{name}])"
 
-    ways = {name: " & ".join(map(node, _after(states, name))) for name in SHOWN}
-    return "\n".join(("flowchart TD", *(f"    {name} --> {to}" for name, to in ways.items() if to)))
+    lines = ["flowchart TD"]
+    for name in SHOWN:
+        targets = list(_after(states, name))
+        for target in targets:
+            label = f"|{BRANCHES[name][target]}|" if len(targets) > 1 else ""
+            lines.append(f"    {name} -->{label} {node(target)}")
+    return "\n".join(lines)
 
 
 def readme() -> str:

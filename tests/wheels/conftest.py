@@ -98,8 +98,7 @@ def _from_git(folder: Path, extra: str) -> Installed:
     _run([*git, "add", "--all"])
     _run([*git, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "All"])
     ((*_, wanted),) = in_block("README.md", "Install")
-    name = wanted.partition("git+")[0].replace("[rehearsal]", extra)
-    wanted = f"{name}git+{(folder / 'repository').as_uri()}"
+    wanted = wanted.replace("[rehearsal]", extra).replace("$PWD", str(folder / "repository"))
     _uv("venv", "--python", sys.executable, str(folder / "quorumshift"))
     variables = {"VIRTUAL_ENV": str(folder / "quorumshift"), "UV_CONSTRAINT": str(_locked(folder))}
     _uv("pip", "install", wanted, **variables)
