@@ -18,4 +18,12 @@ Begin with ``loop``, and then read ``decisions.routines``, which lists all that 
 ``registering``, ``starting`` and ``ending`` are the states of an execution around its polls.
 ``other_nodes`` passes the edit of the first service's task definition on to the others.
 ``commands`` serves ``status``, ``plan`` and ``stop``, and ``overruling`` ``unlock`` and ``pause``.
+
+The guard uses the same pure decision code for deployments, rollbacks, held deployments,
+``replace``, scaling and reconciliation. That code treats a rollback as an ordinary deployment in
+which the new version's tasks are the ones to replace.
+
+The guard doesn't record deployments in tags on your service, because tools such as Terraform would
+report them as drift. It does use tags for locks, ``unlock`` and ``replace``. Locking and unlocking
+have to work even when ECS is the only AWS service that's available.
 """

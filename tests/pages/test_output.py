@@ -108,8 +108,6 @@ SITUATIONS = {
     ),
     ("docs/install.md", "4. Install the guard", "status"): guarded(),
     ("docs/deploy.md", "Preview and follow", "plan"): guarded(),
-    ("docs/guard-example.md", "A deployment", "watch"): guarded(deploying_for=1),
-    ("docs/deploy.md", "The bake", "status"): BAKING,
     ("docs/reference/guard.md", "When AWS is going to stop a node", "status"): after(
         60, shape="static,asks", faults="retire@0+604800"
     ),
@@ -141,6 +139,8 @@ LIST = BLOCKS.pop(
 """They need a stage: tests/rehearsal/test_rolling_commands.py."""
 BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
 """Compared in tests/rehearsal/test_documented_service.py."""
+GUARD_EXAMPLE = BLOCKS.pop(("docs/guard-example.md", "A deployment", "watch"))
+"""Compared in test_guard_transcript.py."""
 SELFTESTS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "selftest"]
 """So do these: tests/selftest."""
 

@@ -239,6 +239,16 @@ def test_skipping_a_failed_snapshot_continues_the_deployment(shell, script):
     assert_settles_on(shell, V2)
 
 
+@recipe("quorumshift resume --skip freeze", GUARDED)
+def test_skipping_a_freeze_continues_the_deployment(shell, script, monkeypatch):
+    monkeypatch.setattr("quorumshift.guard.observer.why_frozen", lambda *_: "frozen until Monday")
+    deploy_with_another_tool(shell)
+    shell.wait(120)
+    assert images(shell) == [V1] * 3
+    shell.paste(script)
+    assert_settles_on(shell, V2)
+
+
 @recipe("quorumshift resume --accept-cluster", GUARDED)
 def test_the_guard_accepts_a_rebuilt_cluster(shell, script):
     observe = shell.world._observe
@@ -320,6 +330,17 @@ def test_a_hotfix_deploys_while_a_voter_is_down(shell, script):
     assert "--allow-degraded" in shell.run(4, "deploy --image v3")
     shell.paste(script)
     assert_settles_on(shell, V3)
+
+
+@recipe("quorumshift deploy", [PER_NODE, SHARED])
+def test_only_a_direct_update_deploys_while_a_guarded_voter_is_down(shell, script):
+    suspend_invariants(shell)
+    hang(shell, tasks(shell)[2])
+    shell.wait(100)
+    shell.paste(script, 4)
+    deploy_with_another_tool(shell)
+    shell.wait(60)
+    assert_settles_on(shell, V2)
 
 
 @recipe("quorumshift deploy .* --replace", EVERY_LAYOUT)

@@ -1,4 +1,14 @@
-"""One rehearsal, from nothing to its result, and back to nothing."""
+"""One rehearsal, from nothing to its result, and back to nothing.
+
+Some durations have a real-time minimum, because the servers themselves don't speed up. The bake
+lasts at least five seconds, and the rehearsal's summary shows its actual length. A lifecycle hook's
+timeout is at least four minutes. NATS tasks in a shared service take ten seconds to start, so that
+an election finishes before the new task arrives, as it would on AWS.
+
+Slow nodes get as long to recover as they would on AWS. After a node fails to respond in time, the
+next poll or health check waits for the full interval in real time. As a result, a lifecycle hook
+may detect a hung voter before the health check does.
+"""
 
 from __future__ import annotations
 

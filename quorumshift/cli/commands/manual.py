@@ -30,12 +30,14 @@ MOVED = {
     "before-you-install#what-fits": "before-you-install#requirements",
     "before-you-install#what-it-does-unasked": "before-you-install#automatic-actions",
     "before-you-install#what-the-test-needs": "selftest#what-the-test-needs",
+    "blue-green/operations#change-the-subnets": "operations#change-a-bluegreen-services-subnets",
     "blue-green/operations#monitoring": "monitoring",
     "blue-green/operations#operating-the-bluegreen-pipeline": "blue-green/operations",
     "blue-green/operations#troubleshooting": "troubleshooting",
     "checks#green-against-blue": "checks#compare-green-with-blue",
     "consul-nomad#shapes": "consul-nomad#service-layouts",
     "consul-nomad#traps": "consul-nomad#pitfalls",
+    "consul-nomad#without-quorumshift": "consul-nomad",
     "deploy#overrule-the-guard": "deploy#override-the-guard",
     "design#10-little-runs-beside-production-credentials": (
         "design#10-limit-exposure-of-production-credentials"
@@ -43,8 +45,9 @@ MOVED = {
     "design#11-a-rehearsal-is-another-aws-not-a-flag": (
         "design#11-rehearsals-run-unmodified-production-code"
     ),
+    "design#5-only-the-guard-needs-a-database": "design#5-only-the-guard-stores-versions",
     "design#5-the-guard-has-a-table-and-bluegreen-has-none": (
-        "design#5-only-the-guard-needs-a-database"
+        "design#5-only-the-guard-stores-versions"
     ),
     "design#6-events-hasten-and-polls-decide": "design#6-decisions-are-based-on-polling",
     "design#7-three-engines-one-set-of-decisions": "design#7-decision-logic-is-shared",

@@ -1,4 +1,8 @@
-"""Chooses the goal of an iteration: the colour, and the nodes of it, that should vote."""
+"""Chooses the goal of an iteration: the colour, and the nodes of it, that should vote.
+
+When only some of the tasks can be voters, quorumshift chooses which ones vote. It prefers reachable
+tasks, then on-demand tasks, then the current leader, and then the zone with the fewest voters.
+"""
 
 from __future__ import annotations
 

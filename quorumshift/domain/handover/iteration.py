@@ -1,4 +1,27 @@
-"""Decides one iteration of the handover: derive the facts, choose the goal, search, decide."""
+"""Decides one iteration of the handover: derive the facts, choose the goal, search, decide.
+
+The handover applies these safety rules:
+
+- It waits during an election, when a quorum of voters hasn't confirmed the member list, and when
+  the list is inconsistent (for example, two members share an address).
+- It treats a voter as unhealthy once a problem has lasted for ``stabilisation_seconds``, or
+  immediately if the task has stopped.
+- It queries the voters again just before it removes a vote or a lock.
+- It never promotes a green node that has bootstrapped a separate cluster. Unless ECS replaces that
+  task within ``settle_deadline_seconds``, the handover is reversed.
+- It doesn't add voters or let blue stop while the cluster rejects writes, for example because of
+  etcd's ``NOSPACE`` alarm.
+
+A *reverse handover* moves the votes back to blue. There's nothing to fall back to if it fails, so
+it works around problems where it can. For example, it skips a step that the cluster rejects. If it
+makes no progress for ``settle_deadline_seconds``, it also replaces unreachable voters and lagging
+learners, and continues even if ECS refuses to lock a task. It still removes a green task's vote
+before unlocking the task, and never reduces the healthy voters below ``minimum_voters``, unless you
+deployed to a degraded cluster.
+
+If someone else's protection of a blue task uses up ECS's limit, but expires within 30 minutes of
+the start of the handover, the handover waits for it to expire.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,17 @@
-"""Finds the voters that AWS is going to stop, and decides whether to replace them now."""
+"""Finds the voters that AWS is going to stop, and decides whether to replace them now.
+
+With a single service, all the nodes are replaced in one deployment, starting with any on a draining
+instance.
+
+With one service per node, the guard restarts the services one at a time. For a retirement, it
+leaves up to four hours between restarts, so that a slow-developing fault shows up on one node
+before it reaches the rest. The gap shrinks if the deadline is near. There's no gap in the last six
+hours before the deadline, or for a node that's unhealthy or draining.
+
+After a failed replacement, the next one waits for a day, and as long as new tasks are failing. In
+the last 48 hours before the deadline, it waits only an hour, even if new tasks are still failing,
+and a single hung voter is replaced first. For ``wrong-zone``, it waits a day after any replacement.
+"""
 
 from __future__ import annotations
 

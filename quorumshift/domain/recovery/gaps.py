@@ -2,6 +2,22 @@
 
 The periodic reconciler notifies the operator of them and counts them for an alarm. ``status`` and
 ``doctor`` show the same list.
+
+The alarm fires for these causes, listed by mode:
+
+- Both: The quorum is lost, or no node returns the member list
+- Both: The desired count is below ``raft.minimum_voters``
+- Both: A voter can't be locked, because something else is using task protection in the service
+- Both: A tag that records a lock or a node replacement can't be read
+- Both: The reconciler is failing. ``status`` and ``doctor`` only show this once a lock is halfway
+  to expiry
+- Guard: An ECS service has been deleted, or the nodes now belong to a different cluster
+- Guard: A voter runs outside the guarded services, so it isn't locked
+- Guard: The DynamoDB table can't be read
+- Guard: The locks are about to expire during a held deployment
+- Blue/green: A deployment is running without quorumshift's lifecycle hooks
+- Blue/green: During a rollback, three attempts to make the blue tasks voters again have failed
+- Blue/green: Between deployments, traffic isn't reaching the right tasks
 """
 
 from __future__ import annotations

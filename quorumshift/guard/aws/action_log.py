@@ -3,6 +3,9 @@
 The line goes through ``logging`` at once, which in a function is its own log. It also goes to the
 stream ``actions`` of the evidence log, where ``history --actions`` finds those of all functions and
 commands together. That call waits while steps follow each other, and its failure stops nothing.
+
+A step that keeps failing appears once or twice a minute, with its error. ``quorumshift schema
+actions`` describes the format.
 """
 
 from __future__ import annotations

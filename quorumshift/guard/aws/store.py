@@ -14,6 +14,16 @@ see ``older_store``.
 
 The log is only the audit trail: it shows a line late, and AWS pages it by time, so an old line
 takes hundreds of calls.
+
+A running deployment can finish or roll back while the table is unavailable. The guard tries to read
+the table again before it replaces each node, so a ``pause`` takes effect as soon as DynamoDB
+recovers.
+
+A pure function computes the guard's next state from the current state and an event. The result is
+saved in one place, with a conditional write that also provides mutual exclusion. Once a
+deployment's Step Functions execution has ended, its record no longer blocks other deployments. Each
+execution also carries a copy of its record, so it can roll back while DynamoDB is down. Locking
+tasks doesn't need DynamoDB either, only ECS and the nodes.
 """
 
 from __future__ import annotations

@@ -5,6 +5,23 @@ the data. So every deployment and every rollback bakes before it gives up a seco
 
 A bake counts for every service that gets the same images and the same edit, values included. A node
 that pulled another image for the same tag, or got another value, needs a bake of its own.
+
+Downgrades, forced deployments and ``replace`` bake too. So does a task that replaces a failed one,
+because a node in a crash loop can look healthy between crashes. During a retirement, every service
+bakes separately, because the extra time doesn't delay anyone's pipeline.
+
+The guard doesn't wait for a bake before it replaces these nodes:
+
+- A node that's already broken. If it broke during the deployment, it gets one minute to recover
+  first.
+- A node that AWS would retire before the bake ends.
+- A node that's likely to fail next, because its version has failed on another node or is being
+  rolled back. However, a task that has run for longer than all the failed tasks is probably
+  unaffected, so the guard waits for the bake before replacing it.
+
+When the guard rolls back to a version on which the cluster was already down, even nodes that are
+likely to fail wait for the bake. For example, if a hotfix ends an outage and is then rolled back,
+the old version must pass a full bake before the guard restarts a second healthy node.
 """
 
 from __future__ import annotations

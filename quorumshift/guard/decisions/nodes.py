@@ -23,6 +23,10 @@ So ECS remembers it for every execution, and a rollback replaces it at once.
 Where the Raft promotes new nodes by itself, nobody can hold back or undo a vote. ECS's percentages
 limit the new voters, a gate holds back only the old member's removal, and a dead member is removed
 first of all: a version that keeps crashing would add one after the other.
+
+The guard replaces unhealthy nodes first, then any node whose data differs from the others', and
+then nodes left over from an unfinished deployment. When a new voter has joined, the guard removes
+the old voter in the same Availability Zone. Otherwise, the current leader is replaced last.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Decides when a message is repeated: at growing intervals up to a day, or once per execution."""
+"""Decides when a message is repeated: at growing intervals up to a day, or once per execution.
+
+Unresolved alerts are repeated daily. The guard sends its first three reminders sooner: 1, 5 and 21
+hours after the original alert.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,21 @@
 
 The normal rules release nothing without a quorum. A *rescue* releases one node at a time instead,
 and only nodes whose data is on a persistent volume.
+
+A rescue begins after 30 seconds without a quorum, and releases nodes in this order:
+
+1. Nodes that are known to be broken. Either ECS reports the task as unhealthy, or the node is
+   unreachable and the remaining nodes report that there's no leader.
+2. Nodes that still respond, if they report that there's no leader. This lets a tool that updates
+   one service at a time get past a healthy node and reach the broken ones. During an automatic
+   rollback, or a restart that doesn't change the version, the guard releases a responding node only
+   if every node responds and none has a leader.
+
+The guard waits for each replacement to respond before it releases the next node. While too few
+nodes are up to form a quorum, it's enough for ECS to report the new task as healthy, because etcd
+doesn't answer clients until it has joined a quorum. The normal rules apply again once the quorum is
+back. If a majority of the nodes have the new version and the cluster is still down, the guard stops
+releasing nodes.
 """
 
 from __future__ import annotations

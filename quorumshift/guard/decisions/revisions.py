@@ -1,4 +1,8 @@
-"""Decides which revision each service gets when a deployment begins."""
+"""Decides which revision each service gets when a deployment begins.
+
+``replace`` and maintenance restarts keep the image digests that are currently running. For images
+outside ECR, they always deploy a copy of the task definition that pins those digests.
+"""
 
 from __future__ import annotations
 

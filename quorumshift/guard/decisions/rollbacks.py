@@ -1,4 +1,8 @@
-"""Decides how each service goes back to the good version."""
+"""Decides how each service goes back to the good version.
+
+The guard prefers ECS's built-in rollback, which restarts only the nodes that changed. It also falls
+back to that if a service has reached ECS's limit of five unfinished deployments.
+"""
 
 from __future__ import annotations
 

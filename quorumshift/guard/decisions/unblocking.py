@@ -2,6 +2,10 @@
 
 This covers the cases that depend on what the execution is waiting for. ``advice`` covers a lost
 quorum, which a single observation shows.
+
+If one node of a declared server is down or restarting and none of the others is ready, a failover
+may still be in progress, or the new node may be loading its data. The guard therefore waits three
+minutes before it suggests ``unlock``.
 """
 
 from __future__ import annotations

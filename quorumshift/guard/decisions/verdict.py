@@ -3,6 +3,17 @@
 Whatever fails ``quorumshift verify`` counts against the version once it has a member: a crash, a
 hang, the cluster's own alarm, repeated elections. So do the team's alarms and checks. Time
 alone is no evidence; see ``waits``.
+
+The guard doesn't treat the following as evidence of a bad version:
+
+- Replication lag, if an old node is lagging too.
+- A period in which no node of a static cluster responds, whether old or new.
+- An outage of a static cluster in which a majority of the nodes are down on the old version.
+- A task that AWS stops for maintenance.
+- A new node failing to answer a single poll. If old nodes are missing polls too, the network may be
+  at fault, so the guard just restarts the bake if the new node responds again within ten seconds.
+- An alarm that was already firing when another tool started the deployment, even if it clears and
+  fires again.
 """
 
 from __future__ import annotations

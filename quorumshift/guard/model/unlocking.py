@@ -3,6 +3,10 @@
 It is a tag of each ECS service, because that needs none of our functions, no table and no node.
 The guard copies it into its state: Terraform removes the tags that it does not know, and would do
 that just when it deploys the fix.
+
+The tags are ``quorumshift:unlocked`` (which tasks, and until when) and ``quorumshift:unlocked-by``
+(who, and why). They have no effect once the unlock expires. If an operator sets one manually, the
+guard copies it within ten minutes.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 A server joins the gossip pool, the leader lists it as a non-voter, and autopilot promotes it, even
 if it has died meanwhile. No setting of autopilot is changed here. The packages ``consul`` and
 ``nomad`` say where the two differ.
+
+Autopilot can promote a non-voter at any time, so the guard's quorum calculation treats each
+non-voter as a voter that isn't healthy yet.
 """
 
 from __future__ import annotations

@@ -16,6 +16,9 @@ How its server changes members (``server/etcdserver/server.go``, and seen on 3.5
 ``ChangeRefused`` means *no*: only another change can make this one possible. ``Transient`` means
 *not yet*: a learner is catching up, a connection is too young, an election runs, or a reply was
 lost. After a lost reply we observe the cluster before we raise anything.
+
+If a member becomes the leader just after we have checked, it's removed anyway, which causes one
+extra election.
 """
 
 from __future__ import annotations

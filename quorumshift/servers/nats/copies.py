@@ -7,6 +7,9 @@ agree once the ranges of each counter overlap.
 Example: the last sequence is 100 and then 140 on one server, 103 and then 138 on another. Both have
 passed 103 to 138, so they agree. A third has 20 and then 90: it is behind, and is *unread*. A
 fourth has 0 in every sample, though its leader calls it current: it differs.
+
+A lagging replica fails the check if it makes no progress for three seconds even though NATS reports
+it as up to date.
 """
 
 from __future__ import annotations

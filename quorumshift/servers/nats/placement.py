@@ -3,6 +3,9 @@
 NATS picks a move's target itself (``selectPeerGroup`` in ``server/jetstream_cluster.go``). It does
 not check that a stream without ``max_bytes`` fits there. So its choice is worked out here
 beforehand, and no stream moves unless all of them can.
+
+When it chooses the next server to replace in a single service, the guard prefers one whose streams
+aren't tied to it by placement tags or zones.
 """
 
 from __future__ import annotations

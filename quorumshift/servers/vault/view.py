@@ -2,6 +2,11 @@
 
 Only the active node lists the members and tells the term. A standby tells its seal, its log
 position and whom it follows, and a sealed node only its seal.
+
+On each poll, the guard writes to its token's cubbyhole, and considers a standby healthy only if it
+applies that write within one second. A standby that reports the active node's address isn't
+necessarily replicating: a restarted standby reads that address from disk, but receives no updates
+until its own DNS name points to the new task.
 """
 
 from __future__ import annotations

@@ -1,6 +1,17 @@
 """Every fault at every moment, and how each should end: as data, for tests and benchmarks.
 
 ``make bench ARGS='--only faults'`` compares it with what comes of each.
+
+With one service per node, the guard locks a restarted node before that node is voting again. For
+Consul and Nomad, the node can take about 20 more seconds to regain its vote. By default, the
+``kill-blue-leader`` and ``kill-blue-follower`` faults are injected only after the restarted node is
+a voter again. If you add ``@lock-1``, they're injected as soon as it's locked, so two nodes are
+down at once. A three-node cluster then loses its quorum, but a cluster started with ``--nodes 5``
+keeps it.
+
+With one service per node, the ``retirement-of-all`` scenario simulates an AWS retirement notice
+with a deadline in six hours instead of a week. With a later deadline, the guard would wait up to
+four hours between node restarts.
 """
 
 from __future__ import annotations

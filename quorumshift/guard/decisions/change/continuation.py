@@ -2,6 +2,19 @@
 
 That happens in two situations. Either the previous execution *succeeded* and the tool has moved on
 to its next service, or it was left *unfinished* because it was held or superseded.
+
+When a serial tool moves on, the next service is treated as follows:
+
+- With the same images and edit, within 30 minutes, it skips the bake unless a node has failed
+  since, and is rolled back with the earlier services.
+- With a different value for the same setting, within 30 minutes, it bakes again, but is still
+  rolled back with the earlier services.
+- After more than 30 minutes, it bakes again, and only ``quorumshift rollback`` undoes it together
+  with the earlier services.
+
+A forced deployment (``--force-new-deployment``) restarts a service without changing it, so the
+guard relies on timing to tell whether two restarts are related. The next service skips the bake
+only if its restart begins within 90 seconds after the previous service's restart finished.
 """
 
 from __future__ import annotations

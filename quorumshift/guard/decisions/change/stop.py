@@ -1,4 +1,16 @@
-"""Rolls a deployment back, holds it, or withdraws it."""
+"""Rolls a deployment back, holds it, or withdraws it.
+
+If an execution fails or is aborted, the guard rolls back. After an abort, it holds the deployment
+instead if a rollback would stop a new voter that isn't locked yet.
+
+If ECS refuses to renew an old task's lock, the guard intervenes when the lock is halfway to expiry:
+
+- If ``roll_back_others`` is ``false``, the guard only warns you, once an hour.
+- If the version is bad, or one service is running both versions, the guard rolls back where it can.
+- Otherwise, the guard *withdraws* the deployment from the services that haven't replaced any task
+  yet, and ``resume`` redeploys to them. Withdrawing uses ECS's built-in rollback and relies on it
+  to keep the old tasks running, so check with ``status`` that those tasks are still locked.
+"""
 
 from __future__ import annotations
 

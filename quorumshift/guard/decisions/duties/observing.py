@@ -2,6 +2,17 @@
 
 An event or the schedule finds that something has changed, and starts an execution of the repair
 loop's state machine. Only that one counts and reports, so no two functions write at once.
+
+In observe-only mode, the guard polls a three-node cluster about once a second during a deployment,
+and every ten minutes otherwise. Fast polling starts with the first ECS event, and the guard
+reconstructs anything earlier from ECS's timestamps.
+
+In this mode, the guard sends a report after each deployment, and also notifies you about:
+
+- A quorum that has been lost for 45 seconds. An ordinary election doesn't count.
+- A node that has been unhealthy for five minutes. During a deployment, the guard waits for
+  ``deployment.node_minutes`` instead, unless one of that node's new tasks has failed.
+- Upcoming AWS retirements.
 """
 
 from __future__ import annotations

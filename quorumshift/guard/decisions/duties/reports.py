@@ -2,6 +2,12 @@
 
 A lasting trouble is repeated as ``reminders`` says. It counts as reported only after the message
 has gone, so one that fails is sent again.
+
+During a deployment, the guard delays the ``unhealthy`` alert if the only unhealthy node is one of
+the deployment's new tasks, because it will roll that task back or hold the deployment. The alert is
+sent at the next scheduled check if the deployment is held, another node fails, the server raises an
+alarm, or the new task is still unhealthy 30 minutes after it was created. That limit is twice
+``deployment.node_minutes``, which defaults to 15.
 """
 
 from __future__ import annotations

@@ -2,6 +2,11 @@
 
 A new one gets an execution. A held one stays held, unless it fails, its locks run out, or AWS is
 going to stop its nodes. An open one whose execution has ended is an *orphan*, and is ended first.
+
+During a hold, the guard still renews locks, removes dead voters and reports changes in fault
+tolerance. It never promotes a node that runs a bad version. If the deployment is held for another
+reason, such as a timeout, ECS may replace a lost node with the new version. If that task fails, the
+guard marks the version as bad within ten minutes.
 """
 
 from __future__ import annotations

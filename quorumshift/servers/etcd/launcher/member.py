@@ -2,6 +2,29 @@
 
 etcd starts on an empty disk in two cases only: the task is named as a bootstrap node, or the leader
 lists a new learner at its address. The disk is wiped only when a quorum confirms the removal.
+
+The launcher handles these stages:
+
+- Bootstrap: It starts a new cluster only if quorumshift selects this task as an initial member. If
+  the whole cluster is lost, it waits for you to run ``recover``.
+- Join: It finds the leader through Cloud Map, and starts etcd once the task has been added as a
+  learner. It never reuses the member ID of an earlier task at the same address.
+- Serve: It forwards requests on ``service.port``, whether or not the local member votes.
+- Crash: It restarts etcd with its existing data. After five failures in a row, the task exits, but
+  only if the other members have a quorum.
+- Removal: Once a quorum confirms that the member was removed, it deletes the data and waits to be
+  added again, in case the deployment rolls back.
+- Shutdown: After SIGTERM, it keeps etcd running until the member is no longer a voter or the stop
+  timeout is about to expire.
+
+If you write your own supervisor, it has to handle all the stages above. Watch out for two things:
+
+- Start etcd only after the member has been added, with ``--initial-cluster-state=existing`` and the
+  exact member list in ``--initial-cluster``. If etcd starts too early, it exits with ``member count
+  is unequal``.
+- Don't use etcd's plain ``/health`` as the health check. It fails when the quorum is lost, so ECS
+  would stop the surviving members. Use ``/livez`` or ``/health?serializable=true`` on versions that
+  support them (3.5.1 ignores the parameter).
 """
 
 from __future__ import annotations

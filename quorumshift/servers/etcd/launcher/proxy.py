@@ -11,6 +11,9 @@ of a connection say what it is:
 
 JSON goes to the leader because a follower silently loses a write when leadership moves. etcd's own
 ``grpc-proxy`` has no JSON API.
+
+JSON reads are retried, and so is any request that etcd dropped. If the leader fails during a put,
+the launcher checks the key's history, and retries only if that wouldn't overwrite a later change.
 """
 
 from __future__ import annotations
