@@ -95,7 +95,6 @@ golden:
 	$(RUN)/python -m workflows
 	$(RUN)/python -m tests.pages.failures
 	$(RUN)/python -m tests.pages.reference
-	$(RUN)/python -m tests.pages.guard_example
 
 # Run this after `uv lock`. It exports the locked versions for the Lambda layer and for pip users.
 libraries:

@@ -4,6 +4,9 @@
 
 ROLLBACK is the `rollback.html` of docs/try-it.md. REPORT is the page of a blue/green rehearsal.
 Without it, one is rehearsed.
+
+Deploy the bad image with `--initiator on-call --execution-name release-3`, because the default
+execution name contains your user and host names.
 """
 
 from __future__ import annotations

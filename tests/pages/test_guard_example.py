@@ -1,4 +1,4 @@
-"""Checks the manual's complete guard configuration. test_output.py checks its transcript."""
+"""Checks the manual's complete guard configuration. Its transcript has a separate test."""
 
 import pytest
 
@@ -12,7 +12,8 @@ pytestmark = pytest.mark.extended
 @pytest.fixture
 def example(tmp_path):
     file = tmp_path / "example.toml"
-    file.write_text(block("toml"), encoding="utf-8")
+    in_test_account = block("toml").replace('repository = "etcd"', 'repository = "ledger"')
+    file.write_text(in_test_account, encoding="utf-8")
     return file
 
 

@@ -129,6 +129,7 @@ OTHERS = (
     Row("rolling", r"^tests/rehearsal/test_company", 1),
     Row("rolling", r"^tests/selftest/test_playground", 0.65, by_test),
     Row("rolling", r"^tests/(rehearsal/test_rolling_commands|pages/test_tutorial)", 0.65),
+    Row("rolling", r"^tests/pages/test_guard_transcript", 0.65),
     Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
     Row("rolling", r"^tests/rehearsal/test_observing", 0.65),
     Row("rolling", r"^tests/terminal/", 0.65),
