@@ -87,7 +87,7 @@ def test_no_old_name_hides_a_page_or_section():
         ("rolling#other-peoples-deployments", "quorumshift wait --"),
         ("guard#the-bake", "## The bake"),
         ("guard#changes-that-go-one-way", "| Irreversible upgrades |"),
-        ("docs/reference/policies.md", "quorumshift policy on-call"),
+        ("reference/policies.md", "quorumshift policy on-call"),
         ("policies#size", "--part 1"),
         ("before-you-install#if-the-test-is-killed", "selftest --clean"),
         ("runbook#restore-the-cluster", "quorumshift recover"),
