@@ -11,7 +11,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.codedeploy import lifecycle
+from awsstage.codedeploy.engine import Responses
 from awsstage.codedeploy.lifecycle import Run
+from awsstage.elb import forwarding
 from awsstage.testing.deployments import Group, HookCalls, group, listen, questions
 from awsstage.testing.made import make_role
 from awsstage.testing.service import until
@@ -376,3 +378,27 @@ def test_a_service_has_one_group_and_a_group_ten_alarms(world) -> None:
 def test_a_load_balancer_must_name_a_port_that_its_container_maps(group: Group) -> None:
     with pytest.raises(ClientError, match="app did not have a container port"):
         group.stage.add_task_set(taskDefinition=group.stage.definition(portMappings=[]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("moves_rules", "shares"), [("all", [100, 100]), ("first", [100, 0]), ("none", [0, 0])]
+)
+def test_a_deployment_moves_the_configured_listener_rules(group, moves_rules, shares, monkeypatch):
+    monkeypatch.setattr(Responses.engine.uncertain, "moves_rules", moves_rules)
+    stage = group.stage
+    rules = [
+        stage.elb.create_rule(
+            ListenerArn=stage.production,
+            Priority=priority,
+            Conditions=[{"Field": "path-pattern", "Values": [f"/{priority}"]}],
+            Actions=[{"Type": "forward", "TargetGroupArn": stage.blue}],
+        )["Rules"][0]["RuleArn"]
+        for priority in (1, 2)
+    ]
+    response = {"StatusCode": "404", "ContentType": "text/plain"}
+    not_found = {"Type": "fixed-response", "FixedResponseConfig": response}
+    stage.elb.modify_listener(ListenerArn=stage.production, DefaultActions=[not_found])
+    group.create()
+    group.end(group.deploy(), "Succeeded")
+    assert [forwarding.weights(stage.world, rule).get(stage.green, 0) for rule in rules] == shares

@@ -19,6 +19,7 @@ from awsstage.codedeploy.hooks import Hooks
 from awsstage.codedeploy.lifecycle import Lifecycle, Rollback, Run
 from awsstage.codedeploy.models import Deployment, now
 from awsstage.codedeploy.task_sets import TaskSets
+from awsstage.codedeploy.uncertain import Uncertain
 from awsstage.core.times import aware
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.eventbridge.events import emit
@@ -34,6 +35,7 @@ class CodeDeployEngine:
         self.world = world
         self.hooks = Hooks(world)
         self.configs = Configs()
+        self.uncertain = Uncertain()
         self._deployments: dict[str, Deployment] = {}
         self._threads: list[threading.Thread] = []
         self._lock = threading.RLock()
@@ -94,7 +96,7 @@ class CodeDeployEngine:
             deployment.previous_revision = last.revision if last else None
             self._deployments[deployment.id] = deployment
         self._say(deployment, "created")
-        self._begin(Lifecycle(self.world, deployment, self, self.hooks, steps))
+        self._begin(Lifecycle(self.world, deployment, self, self.uncertain, self.hooks, steps))
         return deployment
 
     def get(self, deployment_id: str | None) -> Deployment:
@@ -184,7 +186,7 @@ class CodeDeployEngine:
         notify(self.world, deployment, _STATES[status])
         if back is not None:
             notify(self.world, deployment, "ROLLBACK")
-            self._begin(Rollback(self.world, back, self))
+            self._begin(Rollback(self.world, back, self, self.uncertain))
 
     def _rollback(self, deployment: Deployment) -> Deployment | None:
         """Make the rollback, if one is possible: before Install there is nothing to undo."""

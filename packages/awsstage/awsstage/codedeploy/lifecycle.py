@@ -15,6 +15,7 @@ from awsstage.codedeploy.errors import EventFailed, Interrupted
 from awsstage.codedeploy.hooks import Hooks
 from awsstage.codedeploy.models import Colour, Deployment, now
 from awsstage.codedeploy.task_sets import TaskSets
+from awsstage.codedeploy.uncertain import Uncertain
 from awsstage.core.acting import Actor, StageEnds
 from awsstage.core.limits import Limit
 from awsstage.core.world import World
@@ -40,10 +41,13 @@ class Outcome(Protocol):
 class Run(Actor):
     """One deployment, acted out by :meth:`steps` of its kind."""
 
-    def __init__(self, world: World, deployment: Deployment, outcome: Outcome) -> None:
+    def __init__(
+        self, world: World, deployment: Deployment, outcome: Outcome, uncertain: Uncertain
+    ) -> None:
         super().__init__(world, deployment)
         self.deployment = deployment
         self.outcome = outcome
+        self.uncertain = uncertain
         self.sets = TaskSets(world, deployment)
 
     def run(self) -> None:
@@ -99,7 +103,8 @@ class Run(Actor):
 
     def send(self, listener: str, colour: Colour, other: Colour) -> None:
         """All traffic of the listener to ``colour``."""
-        traffic.send(self.world, listener, {other.target_group: 0, colour.target_group: 100})
+        shares = {other.target_group: 0, colour.target_group: 100}
+        traffic.send(self.world, listener, shares, self.uncertain)
 
     def shift(self, green_percent: int, production: str) -> None:
         """So much of the production traffic to green."""
@@ -107,7 +112,7 @@ class Run(Actor):
         assert blue is not None
         assert green is not None
         shares = {blue.target_group: 100 - green_percent, green.target_group: green_percent}
-        traffic.send(self.world, production, shares)
+        traffic.send(self.world, production, shares, self.uncertain)
         self.deployment.weight = green_percent
         self.world.events.say(
             "traffic",
@@ -185,10 +190,11 @@ class Lifecycle(Run):
         world: World,
         deployment: Deployment,
         outcome: Outcome,
+        uncertain: Uncertain,
         hooks: Hooks,
         traffic_steps: list[Step],
     ) -> None:
-        super().__init__(world, deployment, outcome)
+        super().__init__(world, deployment, outcome, uncertain)
         self._hooks = hooks
         self._traffic_steps = traffic_steps
         rules = deployment.auto_rollback
@@ -268,7 +274,7 @@ class Lifecycle(Run):
         option = self._blue_green("terminateBlueInstancesOnDeploymentSuccess")
         minutes = float(option.get("terminationWaitTimeInMinutes", 0))
         if minutes and option.get("action") != "KEEP_ALIVE":
-            self.deployment.termination_wait = True
+            self.deployment.termination_wait = self.uncertain.reports_termination_wait
             self._ready()
             self.wait(lambda: "TERMINATION_WAIT" in self.deployment.continued, minutes * 60)
             self.deployment.status = "InProgress"

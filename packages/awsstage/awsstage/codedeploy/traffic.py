@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
 
 from awsstage.codedeploy.errors import EventFailed
+from awsstage.codedeploy.uncertain import Uncertain
 from awsstage.core.world import World
 from awsstage.elb import forwarding
 
@@ -53,7 +54,8 @@ def serving(world: World, of: Routes) -> str:
     Raises :class:`EventFailed` when it is neither or both of the pair.
     """
     with _or_failed():
-        shares = forwarding.weights(world, of.production)
+        first, *_ = _find_routes(world, of.production, of.groups.values())
+        shares = forwarding.weights(world, first)
     weighted = [group for group, weight in shares.items() if weight > 0]
     if len(weighted) != 1 or weighted[0] not in of.groups.values():
         raise EventFailed(
@@ -64,10 +66,27 @@ def serving(world: World, of: Routes) -> str:
     return weighted[0]
 
 
-def send(world: World, listener: str, shares: Mapping[str, int]) -> None:
-    """Weight the listener's default action anew. Raises :class:`EventFailed`."""
+def send(world: World, listener: str, shares: Mapping[str, int], uncertain: Uncertain) -> None:
+    """Set the weights of the listener's routes to these groups. Raises :class:`EventFailed`."""
+    found = _find_routes(world, listener, shares)
+    rules = [route for route in found if route != listener]
+    left = {"all": [], "first": rules[1:], "none": rules}[uncertain.moves_rules]
     with _or_failed():
-        forwarding.send(world, listener, shares)
+        for route in found:
+            if route not in left:
+                forwarding.send(world, route, shares)
+
+
+def _find_routes(world: World, listener: str, groups: Collection[str]) -> list[str]:
+    """Return the listener and its rules that forward to these groups, or else only the listener."""
+    described = world.client("elbv2").describe_rules(ListenerArn=listener)["Rules"]
+    rules = {int(rule["Priority"]): rule["RuleArn"] for rule in described if not rule["IsDefault"]}
+    found = []
+    for route in (listener, *(rules[priority] for priority in sorted(rules))):
+        with suppress(forwarding.ForwardsNothing):
+            if any(group in groups for group in forwarding.weights(world, route)):
+                found.append(route)
+    return found or [listener]
 
 
 @contextmanager
