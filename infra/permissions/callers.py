@@ -154,7 +154,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ),
     ("probe",): Needs(
         "iam:CreateRole PutRolePolicy PassRole ListRolePolicies DeleteRolePolicy DeleteRole "
-        "lambda:CreateFunction UpdateFunctionConfiguration DeleteFunction "
+        "lambda:CreateFunction UpdateFunctionConfiguration GetFunctionConfiguration DeleteFunction "
         "logs:CreateLogGroup FilterLogEvents DeleteLogGroup "
         "ec2:CreateSecurityGroup AuthorizeSecurityGroupIngress DeleteSecurityGroup "
         "DescribeSubnets DescribeSecurityGroups "
@@ -171,7 +171,8 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "DescribeTasks ListTaskDefinitions ListContainerInstances DescribeContainerInstances "
         "UpdateContainerInstancesState",
         note="A probe changes only resources named `quorumshift-probe-*`, and any container "
-        "instance that you pass to `--instance`.",
+        "instance that you pass to `--instance`. Grant `codedeploy:StopDeployment` on `*`, because "
+        "IAM lists no resource type for it.",
     ),
 }
 """Commands → what they need with CodeDeploy."""

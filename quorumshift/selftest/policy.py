@@ -69,6 +69,8 @@ def _for_blue_green(arns: GuardArns) -> Iterator[Json]:
     yield allow("ec2:DescribeAccountAttributes DescribeInternetGateways", ["*"])
     ours = arns.of("codedeploy", f"{{}}:{_ANY_RUN}", "application", "deploymentgroup")
     yield allow("codedeploy:*", ours)
+    # IAM's reference lists no resource type for this action, although CodeDeploy's guide does.
+    yield allow("codedeploy:StopDeployment", ["*"])
     yield allow("codedeploy:GetDeploymentConfig", arns.of("codedeploy", "deploymentconfig:{}", "*"))
 
 

@@ -31,6 +31,15 @@ def test_each_action_exists_and_takes_a_resource_if_it_is_given_one():
                 assert any(known[name]["resource_types"]), action
 
 
+def test_each_action_without_a_resource_type_is_granted_on_every_resource():
+    unrestricted = {"Statement": [one for one in POLICY["Statement"] if one["Resource"] == ["*"]]}
+    # Only the alarm probes publish a metric, and the self-test runs none of them.
+    for action in needed("selftest", "probe") - {"cloudwatch:PutMetricData"}:
+        service, _, name = action.partition(":")
+        if not any(get_service_prefix_data(service)["privileges"][name]["resource_types"]):
+            assert allows(unrestricted, action), action
+
+
 @pytest.mark.parametrize(
     ("action", "resource"),
     [
@@ -46,7 +55,7 @@ def test_each_action_exists_and_takes_a_resource_if_it_is_given_one():
         ("elasticloadbalancing:CreateRule", "listener/app/{}-1/1/2"),
         ("elasticloadbalancing:DeleteTargetGroup", "targetgroup/{}-1-a/1"),
         ("codedeploy:DeleteApplication", "application:{}-1"),
-        ("codedeploy:StopDeployment", "deploymentgroup:{0}-1/{0}-1"),
+        ("codedeploy:CreateDeployment", "deploymentgroup:{0}-1/{0}-1"),
         ("sqs:ReceiveMessage", "{}-inbox"),
         ("sns:Subscribe", "{}-deployments"),
         ("dynamodb:CreateTable", "table/quorumshift-{}-guard"),

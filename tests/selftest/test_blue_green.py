@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from awsstage.codedeploy.engine import Responses
 from awsstage.core.world import ACCOUNT
 from awsstage.ecr.images import push
 from quorumshift.probe.sandbox.service import EcsSandbox
@@ -56,6 +57,11 @@ def test_it_fails_when_aws_ignores_task_protection_or_nothing_holds_a_rollback(
     assert not misfits("selftest", result)
     assert [step["grade"] for step in result["steps"]] == grades.split()
     assert "### ECS service events" in report()
+
+
+def test_it_passes_if_codedeploy_never_reports_the_termination_wait(selftest, monkeypatch):
+    monkeypatch.setattr(Responses.engine.uncertain, "reports_termination_wait", False)
+    assert is_shown("selftest --engine codedeploy", selftest("codedeploy", 0))
 
 
 def test_a_failed_host_is_not_mistaken_for_an_ignored_lock(selftest, ecs, monkeypatch):

@@ -123,12 +123,19 @@ class CodeDeploySandbox(EcsSandbox):
         if rollback := (found.get("rollbackInfo") or {}).get("rollbackDeploymentId"):
             found = get(deploymentId=rollback)["deploymentInfo"]
             status = _BACK.get(found["status"], "ROLLBACK_IN_PROGRESS")
-        bakes = status == "IN_PROGRESS" and found.get("instanceTerminationWaitTimeStarted")
+        bakes = status == "IN_PROGRESS" and self._has_shifted(found)
         return {
             "status": status,
             "lifecycleStage": BAKE_TIME if bakes else "",
             "statusReason": (found.get("errorInformation") or {}).get("message"),
         }
+
+    def _has_shifted(self, deployment: dict[str, Any]) -> bool:
+        """Whether green has all traffic. CodeDeploy may never set its flag for an ECS deployment
+        (aws/containers-roadmap, issue 269), so the listener counts too."""
+        if deployment.get("instanceTerminationWaitTimeStarted"):
+            return True
+        return [group for group, weight in self._weights().items() if weight] == [self._idle]
 
     def _weights(self) -> dict[str, int]:
         found = self._ask("elbv2").describe_listeners(ListenerArns=[self._around.rule])

@@ -14,6 +14,7 @@ from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.ports.system import Clock
 from quorumshift.probe.questions import SUCCESSFUL, Seen
 from quorumshift.probe.sandbox import surroundings as hook
+from quorumshift.probe.sandbox.functions import wait_until_ready
 from quorumshift.probe.sandbox.surroundings import (
     CONTAINER,
     NAMESPACE,
@@ -308,6 +309,8 @@ class EcsSandbox:
 
     def _hold(self, *moments: str) -> None:
         variables = {"HELD": " ".join(moments)}
-        self._ask("lambda").update_function_configuration(
+        lambdas = self._ask("lambda")
+        updated = lambdas.update_function_configuration(
             FunctionName=self._name, Environment={"Variables": variables}
         )
+        wait_until_ready(lambdas, updated, self._clock)

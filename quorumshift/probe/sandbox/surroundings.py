@@ -19,6 +19,7 @@ from quorumshift.domain.errors import InvalidRequest, QuorumshiftError, Transien
 from quorumshift.ports.system import Clock
 from quorumshift.probe.questions import Left
 from quorumshift.probe.sandbox import surroundings as hook
+from quorumshift.probe.sandbox.functions import wait_until_ready
 from quorumshift.probe.sandbox.port import HANDOVER
 
 T = TypeVar("T")
@@ -422,6 +423,7 @@ class Builder:
             lambda: lambdas.delete_function(FunctionName=name),
             lambda: self.once_known(create),
         )
+        wait_until_ready(lambdas, made, self._clock)
         return str(made["FunctionArn"])
 
     def once_known(self, make: Callable[[], Any]) -> Any:

@@ -1,0 +1,39 @@
+"""Waits for a change to the sandbox's Lambda function to take effect."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import missing_action
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.ports.system import Clock
+
+_TIMEOUT_SECONDS = 300
+_POLL_SECONDS = 2
+_UNOBSERVED_SECONDS = 60
+
+
+def wait_until_ready(lambdas: Any, function: Mapping[str, Any], clock: Clock) -> None:
+    """Wait for the creation or update that returned ``function``. Until it ends, Lambda runs the
+    old configuration and rejects another update. Raises ``ObservationFailed``."""
+    name, deadline = function["FunctionName"], clock.now() + _TIMEOUT_SECONDS
+    while function.get("State") == "Pending" or function.get("LastUpdateStatus") == "InProgress":
+        if clock.now() >= deadline:
+            raise ObservationFailed(
+                f"the Lambda function {name} wasn't ready after {_TIMEOUT_SECONDS} s; try again"
+            )
+        clock.sleep(_POLL_SECONDS)
+        try:
+            function = lambdas.get_function_configuration(FunctionName=name)
+        except ClientError as error:
+            if not missing_action(error):
+                raise
+            clock.sleep(_UNOBSERVED_SECONDS)  # a policy for 0.6.0's `probe` can't read the status
+            return
+    for key in ("State", "LastUpdateStatus"):
+        if function.get(key) == "Failed":
+            reason = function.get(f"{key}Reason") or "no reason given"
+            raise ObservationFailed(f"Lambda could not configure {name} ({reason}); try again")

@@ -1,0 +1,41 @@
+"""A probe continues only after Lambda has applied the change to its hook."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.probe.sandbox.service import EcsSandbox
+from tests.adapters.aws.api import Api, refusal
+
+UPDATING = {"FunctionName": "hook", "LastUpdateStatus": "InProgress"}
+
+
+def release_hook(status):
+    api = Api("lambda", update_function_configuration=UPDATING, get_function_configuration=status)
+    sleeps = []
+    clock = SimpleNamespace(now=lambda: sum(sleeps), sleep=sleeps.append)
+    EcsSandbox(lambda _: api, "cluster", "hook", None, clock).release()
+    return clock.now()
+
+
+def test_an_update_is_polled_until_it_succeeds():
+    statuses = [{"State": "Pending"}, UPDATING, {"LastUpdateStatus": "Successful"}]
+    release_hook(lambda **_: statuses.pop(0))
+    assert statuses == []
+
+
+@pytest.mark.parametrize(
+    ("status", "reason"),
+    [
+        ({"LastUpdateStatus": "Failed", "LastUpdateStatusReason": "no key"}, "no key"),
+        (UPDATING, "wasn't ready after 300 s"),
+    ],
+)
+def test_an_update_that_fails_or_never_ends_stops_the_probe(status, reason):
+    with pytest.raises(ObservationFailed, match=reason):
+        release_hook(status)
+
+
+def test_a_policy_that_cannot_read_the_status_waits_a_minute_instead():
+    assert release_hook(refusal("AccessDeniedException")) >= 60
