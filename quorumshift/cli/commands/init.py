@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import re
 from dataclasses import replace
 from pathlib import Path
@@ -91,8 +92,10 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(options: argparse.Namespace) -> int:
     from quorumshift.adopt import presets
+    from quorumshift.adopt.cost import describe_cost
     from quorumshift.adopt.drafting import draft
     from quorumshift.adopt.running_service import short_name
+    from quorumshift.config import load
     from quorumshift.doctor.preset_limits import limits_of_preset
 
     target = Path(options.config)
@@ -136,7 +139,11 @@ def _run(options: argparse.Namespace) -> int:
         tell(f"to do: {sentence}")
     if limits := limits_of_preset(preset):
         tell(f"note: {limits}")
-    put_text(f"Created {and_list([str(file) for file in files])}\nNext: {then}")
+    lines = [f"Created {and_list([str(file) for file in files])}"]
+    if not options.from_service and options.server not in presets.names():
+        with contextlib.suppress(InvalidConfiguration):  # the next command reports it
+            lines.append(describe_cost(load(target)))
+    put_text("\n".join([*lines, f"Next: {then}"]))
     return ExitCode.DEPLOYED
 
 

@@ -1,0 +1,48 @@
+"""``init`` estimates the cost of the configuration that it writes."""
+
+from pathlib import Path
+
+import pytest
+
+from quorumshift import starter
+from quorumshift.adopt import presets
+from quorumshift.cli.main import main
+from quorumshift.config import load
+
+
+@pytest.fixture
+def init(tmp_path, capsys):
+    def run(options):
+        file = str(tmp_path / "quorumshift.toml")
+        assert main(["init", "--name", "orders", "--config", file, *options.split()]) == 0
+        return " ".join(capsys.readouterr().out.split())
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("options", "production", "staging"),
+    [("--server etcd", 250, 180), ("--server etcd --engine rolling", 220, 140), ("", 180, 110)],
+)
+def test_the_estimate_follows_the_configuration(init, options, production, staging):
+    printed = init(options)
+    assert f"about ${production} a month" in printed
+    assert f'${staging} if environment.name is "staging"' in printed
+
+
+@pytest.mark.parametrize("server", sorted({*starter.servers()} - {*presets.names()}))
+def test_each_starter_uses_the_resources_that_the_estimate_prices(init, server, tmp_path):
+    assert "Estimated cost" in init(f"--server {server}")
+    configuration = load(tmp_path / "quorumshift.toml")
+    assert configuration.service.capacity_providers == {"FARGATE": 1}
+    assert not configuration.adopt.looked_for
+
+
+def test_a_guard_for_a_running_cluster_gets_no_estimate(init):
+    assert "$" not in init("--server rabbitmq")
+
+
+def test_the_guide_quotes_the_estimate(init):
+    guide = Path(__file__).parents[2] / "docs/blue-green/getting-started.md"
+    estimate = init("--server etcd").partition("Estimated")[2].partition(" Next:")[0]
+    assert f"Estimated{estimate} ```" in " ".join(guide.read_text().split())
