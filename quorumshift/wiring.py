@@ -524,7 +524,7 @@ class Wiring:
         from quorumshift.adapters.aws.listeners import ProductionListener
 
         find = partial(self.blue_green.production_route, self.context)
-        return ProductionListener(self.client("elbv2"), find)
+        return ProductionListener(self.client("elbv2"), find, self.settings.rule_groups)
 
     @cached_property
     def traffic_meter(self) -> TrafficMeter:
@@ -538,10 +538,24 @@ class Wiring:
         from quorumshift.usecases.routing import RoutingCheck
 
         return RoutingCheck(
-            lambda: self._production_listener.read_routing(describe(*self.context.ecs_service)),
+            lambda: self._production_listener.read_routings(describe(*self.context.ecs_service)),
             self.service,
             self.deployments,
         )
+
+    def find_unshifted_traffic(self, deployment: str) -> str:
+        """Return why an adopted listener prevents the handover, or "". Raises ``Transient``."""
+        if not self.settings.rule_groups:
+            return ""
+        from quorumshift.adapters.aws.ecs.service import describe
+        from quorumshift.adapters.aws.listeners import find_green_groups
+        from quorumshift.usecases.routing import ShiftCheck
+
+        return ShiftCheck(
+            lambda: self._production_listener.read_routings({}),
+            lambda: find_green_groups(describe(*self.context.ecs_service), deployment),
+            self.clock,
+        ).find_problem()
 
     @cached_property
     def bootstrapper(self) -> Bootstrapper | None:

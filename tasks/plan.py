@@ -6,6 +6,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
+from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.execution_state import HandoverState
@@ -25,15 +26,22 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
     w = wiring()
     asked, state = HandoverInput.read(event), HandoverState.read(event)
+    observation = state.section(ClusterState, "observation")
+    last = state.optional(Iteration, "plan")
+    veto = ""
+    if last is None and asked.colour is Colour.GREEN and not observation.stopped:
+        # The hook checked this too, but `quorumshift approve` may start the handover much later.
+        veto = w.find_unshifted_traffic(asked.deployment)
     planned = next_iteration(
-        state.section(ClusterState, "observation"),
+        observation,
         asked.colour,
-        state.optional(Iteration, "plan"),
+        last,
         state.optional(StepResult, "act") if state.act.error is None else None,
         w.dialect,
         w.policy,
         between_deployments=not asked.deployment,
         rolling_back=bool(asked.deployment) and not asked.hook,
+        veto=veto,
     )
     if planned.notify:
         _notify(asked.deployment, planned.reason)

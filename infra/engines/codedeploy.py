@@ -17,9 +17,13 @@ from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import exact_role
 from infra.resources import TrafficResources
 from quorumshift.config.adopt import Adopt
-from quorumshift.domain.deployment.appspec import ROLLBACK_EVENTS
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE, ROLLBACK_EVENTS
+from quorumshift.function_specs import COMPARE_METRICS, SPECS, Need
 from quorumshift.names import HOOKS
 from quorumshift.states import CREATE_DEPLOYMENT
+
+_READ_RULES = "elasticloadbalancing:DescribeRules"
+_CHECK_SHIFT = (_READ_RULES, "elasticloadbalancing:DescribeTargetHealth", "ecs:DescribeServices")
 
 
 class Resources(BlueGreenResources):
@@ -45,9 +49,17 @@ class Resources(BlueGreenResources):
         return {action: allow(action, arn) for action, arn in resources.items()}
 
     def extra_actions(self) -> Mapping[str, tuple[str, ...]]:
-        """Each deployment reads the alarms of an adopted group, to keep them."""
-        adopted = self.configuration.adopt.deployment_group
-        return {CREATE_DEPLOYMENT: ("codedeploy:GetDeploymentGroup",)} if adopted else {}
+        extra: dict[str, tuple[str, ...]] = {}
+        if self.configuration.adopt.deployment_group:  # each deployment keeps the group's alarms
+            extra[CREATE_DEPLOYMENT] = ("codedeploy:GetDeploymentGroup",)
+        if self.configuration.layout.rule_groups:
+            readers = [spec.name for spec in SPECS if Need.READ_ROUTES in spec.actions]
+            if self.configuration.compares_metrics:
+                readers += COMPARE_METRICS
+            extra |= dict.fromkeys(readers, (_READ_RULES,))
+            # Both run outside the VPC, so they need no route from it to the load balancer's API.
+            extra |= dict.fromkeys((HANDOVER_STAGE, "Plan"), _CHECK_SHIFT)
+        return extra
 
     def progress_events(self) -> Mapping[str, events.EventPattern]:
         """CodeDeploy sends no event when a hook completes. So Lambda reports the hooks

@@ -19,7 +19,7 @@ from quorumshift.doctor import membership
 from quorumshift.doctor.liveness import ONLY_ALIVE
 from quorumshift.doctor.preset_fit import CLUSTER_MODE, Configured, mismatches
 from quorumshift.domain.deployment.appspec import TOO_MANY_ALARMS
-from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
+from quorumshift.domain.deployment.existing_service import LEFT_BEHIND
 from quorumshift.domain.deployment.percentages import Percentages, complaints
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.text import and_list
@@ -200,12 +200,6 @@ def _routes(seen: RunningService) -> Iterator[str]:
             "adopt.test_listener: the test listener uses HTTPS, but the production listener uses "
             "HTTP. Use the same protocol for both"
         )
-    for listener in (seen.production, seen.test):
-        if listener is not None and listener.by_rule:
-            yield (
-                f"the listener on port {listener.port} routes to the service through a listener "
-                f"rule: {SHARED_LISTENER}"
-            )
     for route in seen.left_behind:
         yield f"{route} also forwards to the service's target groups: {LEFT_BEHIND}"
 

@@ -14,7 +14,13 @@ from quorumshift.adapters.aws.client import chunks, code, every
 from quorumshift.adapters.aws.ecs.instances import EcsInstances, host_ports
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
 from quorumshift.adapters.aws.guards import InstalledGuard, read_guard
-from quorumshift.adapters.aws.listeners import weights
+from quorumshift.adapters.aws.listeners import (
+    catches_all,
+    group_name,
+    select_rules,
+    used_groups,
+    weights,
+)
 from quorumshift.adopt.recognition import container_of
 from quorumshift.adopt.running_service import (
     RunningListener,
@@ -22,7 +28,6 @@ from quorumshift.adopt.running_service import (
     Safeguards,
     short_name,
 )
-from quorumshift.doctor.traffic import catches_all, used_groups
 from quorumshift.domain.deployment.existing_service import hook_roles, listener_of
 from quorumshift.domain.deployment.strategy import minutes_in_all, strategy_of
 from quorumshift.domain.errors import InvalidRequest
@@ -239,36 +244,46 @@ class ServiceReader:
         listeners = self.attempt(
             "the load balancer's listeners", lambda: self._listeners(seen.balancer), {}
         )
-        if not production:
-            leading = (arn for arn, one in listeners.items() if seen.groups[0] in _named(one))
-            production = max(leading, key=lambda arn: listeners[arn]["Protocol"], default="")
-        if seen.without_group and production in listeners:
-            groups = tuple(dict.fromkeys((*seen.groups, *_named(listeners[production]))))
-            seen = replace(seen, groups=groups if len(groups) == 2 else seen.groups)
         routes = {
             arn: self.attempt(
                 f"the listener rules for port {one['Port']}", lambda a=arn: self._rules(a), []
             )
             for arn, one in listeners.items()
         }
+        names = [group_name(arn) for arn in seen.groups]
+        chosen = {
+            arn: next((rule for rule in own if rule.get("IsDefault")), own[0])
+            for arn in routes
+            if (own := select_rules(routes[arn], names))
+        }
+        forwarded = {
+            arn: weights(chosen[arn]["Actions"]) if arn in chosen else _named(listener)
+            for arn, listener in listeners.items()
+        }
+        if not production:
+            leading = (arn for arn in listeners if seen.groups[0] in forwarded[arn])
+            production = max(leading, key=lambda arn: listeners[arn]["Protocol"], default="")
+        if seen.without_group and production in listeners:
+            groups = tuple(dict.fromkeys((*seen.groups, *forwarded[production])))
+            seen = replace(seen, groups=groups if len(groups) == 2 else seen.groups)
 
         def moved(listener: str, rule: Json) -> bool:
             if rules:
                 return rule["RuleArn"] in rules
-            return listener in (production, test) and bool(rule.get("IsDefault"))
+            if listener not in (production, test):
+                return False
+            return rule == chosen[listener] if listener in chosen else bool(rule.get("IsDefault"))
 
         def described(arn: str) -> RunningListener | None:
             if arn not in listeners:
                 return None
             rule = next((one for one in routes[arn] if moved(arn, one)), {})
-            by_rule = not rules and not {*seen.groups} & {*_named(listeners[arn])}
-            return _listener(listeners[arn], rule, by_rule)
+            return _listener(listeners[arn], rule)
 
         ours = {arn: one for arn in (production, test) if (one := described(arn))}
         behind = [
             route
             for arn, listener in listeners.items()
-            if not (arn in ours and ours[arn].by_rule)
             for route in _left_behind(listener, routes[arn], {*seen.groups}, moved)
         ]
         return replace(
@@ -393,7 +408,7 @@ def _named(listener: Json) -> Mapping[str, int]:
     return weights(listener.get("DefaultActions") or ())
 
 
-def _listener(found: Json, rule: Json, by_rule: bool) -> RunningListener:
+def _listener(found: Json, rule: Json) -> RunningListener:
     """Parse a listener. ``rule``: the rule that deployments change."""
     actions = rule.get("Actions") or ()
     conditions = () if catches_all(rule) else rule.get("Conditions") or ()
@@ -405,7 +420,6 @@ def _listener(found: Json, rule: Json, by_rule: bool) -> RunningListener:
         certificate=str(certificates[0].get("CertificateArn") or ""),
         authenticates=(found.get("MutualAuthentication") or {}).get("Mode") == "verify"
         or any(str(one["Type"]).startswith(("authenticate", "jwt")) for one in actions),
-        by_rule=by_rule,
         conditions=tuple(str(one["Field"]) for one in conditions),
     )
 

@@ -31,8 +31,7 @@ class RunningListener:
     ``secured``: it speaks HTTPS.
     ``certificate``: ARN of its certificate.
     ``authenticates``: it wants a login, a token or a client's certificate.
-    ``by_rule``: CodeDeploy deploys the service, and the default action leads elsewhere.
-    ``conditions``: what the rule that ECS changes asks of a request, such as ``host-header``.
+    ``conditions``: what the service's rule asks of a request, such as ``host-header``.
     """
 
     arn: str
@@ -40,7 +39,6 @@ class RunningListener:
     secured: bool = False
     certificate: str = ""
     authenticates: bool = False
-    by_rule: bool = False
     conditions: tuple[str, ...] = ()
 
 

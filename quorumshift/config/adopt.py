@@ -131,9 +131,9 @@ class Adopt:
     load_balancer_security_group: str = _optional(**_id("sg"))
     """The load balancer's security group."""
     production_listener: str = _listener()
-    """The listener for production traffic. Its default action must forward to one of the two target
-    groups. With the ``ecs`` engine, you can instead share the listener with other services, and the
-    stacks add a rule for ``load_balancer.host``."""
+    """The listener for production traffic. Its default action, or one host or path rule, must
+    forward to one of the two target groups. If the stacks create the service with the ``ecs``
+    engine, they add a rule for ``load_balancer.host`` instead."""
     test_listener: str = _listener()
     """The listener for test traffic, which only the lifecycle hooks use."""
     blue_target_group: str = _target_group()

@@ -93,6 +93,9 @@ class Layout(NamedTuple):
     there is no such group."""
     watched_alarms: list[str] | None = None
     """The alarms that the polls read by name. ``None``: the engine lists them."""
+    rule_groups: tuple[str, ...] = ()
+    """The names of both target groups, if CodeDeploy uses an adopted listener. Other services may
+    share that listener, so these names identify the service's rules."""
 
 
 class OwnKeys(NamedTuple):

@@ -83,6 +83,7 @@ class Settings:
     engine: str = _copied("deployment.engine", next(iter(choices.ENGINES)))
     engine_options: Any = _copied("deployment.options", None)  # noqa: RUF009 # a field
     moved_from_codedeploy: bool = _copied("deployment.moved_from_codedeploy", default=False)
+    rule_groups: tuple[str, ...] = _copied("layout.rule_groups", ())
     brought_alarms: list[str] | None = _copied("layout.brought_alarms", None)  # noqa: RUF009 # a field
     deployment_config: str = _copied("deployment.config")
     termination_wait_minutes: int = _copied("deployment.termination_wait_minutes", 5)

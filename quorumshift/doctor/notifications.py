@@ -9,6 +9,11 @@ from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 
+_UNHEARD = "no one would be alerted to a rollback or a lost quorum in production"
+_ADD_RECIPIENT = (
+    "set notifications.email or notifications.slack_secret, or subscribe to the SNS topic"
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Topic:
@@ -66,6 +71,9 @@ def check_notifications(
     else:
         not_yet = pending.deployment or expected.why_new(lambda keys: keys.names.topic)
         topic = checks.value(facts[read_topic], "topic", missing, checks.redeploy, not_yet)
+    if not_yet and facts[read_topic].absent and _lacks_recipient(expected, not_yet):
+        checks.warn("subscriptions", _UNHEARD, _ADD_RECIPIENT)
+        return
     if topic is None:
         checks.skip(not_yet or because("the SNS topic is missing or unreadable"), "subscriptions")
         return
@@ -91,12 +99,22 @@ def check_notifications(
             "subscribe to the topic"
         )
         checks.require(topic.confirmed > 0, name, f"{seen}{effect}", fix)
+    elif _lacks_recipient(expected, pending.deployment):
+        checks.warn(name, _UNHEARD, _ADD_RECIPIENT)
     else:
         checks.skip(
             "no one receives notifications, because the topic has no subscriptions and "
             "notifications.email is not set",
             name,
         )
+
+
+def _lacks_recipient(expected: Expected, not_yet: str) -> bool:
+    """Whether this is production, and the next stack update won't add a subscriber either."""
+    keys = expected.configuration.notifications
+    is_pending = not_yet or expected.why_new(lambda keys: keys.notifications.slack_secret)
+    will_subscribe = is_pending and (keys.email or keys.slack_secret)
+    return expected.configuration.environment.is_kept and not will_subscribe
 
 
 @check("schedule")

@@ -7,7 +7,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.adapters.aws.client import every
-from quorumshift.adapters.aws.listeners import group_name, weights
+from quorumshift.adapters.aws.listeners import (
+    catches_all,
+    group_name,
+    select_rules,
+    used_groups,
+    weights,
+)
 from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD, passes_success, passes_success_only
 from quorumshift.doctor.checks import (
     REDEPLOY,
@@ -20,12 +26,13 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.deployment import DeploymentSetup, read_active, read_setup
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 from quorumshift.doctor.service import Placement, ServiceFacts, read_service
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
 
 _NO_BALANCER = ("LoadBalancerNotFound", "LoadBalancerNotFoundException")
 _NO_GROUP = ("TargetGroupNotFound", "TargetGroupNotFoundException")
+_PLACEHOLDER_CERTIFICATE = "certificate/00000000-0000-4000-8000-000000000000"
 _MOMENT_SECONDS = 10
 _NOT_FAILING = ("healthy", "initial", "draining", "unused")
 """The states of a target that is healthy, new, about to leave, or without requests."""
@@ -52,6 +59,7 @@ class Listener:
     ``weights``: ARN of a target group → weight, in the action that deployments change.
     ``sticky``: that action keeps a client with one target group.
     ``ruled``: the ARNs of the target groups that its other rules forward to.
+    ``rule``: the ARN of the rule that deployments change; empty for the default action.
     """
 
     arn: str
@@ -60,6 +68,7 @@ class Listener:
     sticky: bool
     protocol: str = "HTTPS"
     ruled: frozenset[str] = frozenset()
+    rule: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,14 +179,13 @@ def _read_listener(
     arn, actions = str(found["ListenerArn"]), found.get("DefaultActions") or ()
     rules = [*every(elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=arn)]
     others = [rule for rule in rules if not rule.get("IsDefault")]
-    leading = [
-        rule for rule in others if by_rule & {*map(group_name, weights(rule.get("Actions") or ()))}
-    ]
     moved = next(
         (rule for rule in rules if rule.get("RuleArn") in named),
-        min(leading, key=lambda rule: int(rule["Priority"]), default=None),
+        next(iter(select_rules(rules, by_rule)), None),
     )
+    rule_arn = ""
     if moved is not None and moved in others:
+        rule_arn = str(moved.get("RuleArn") or "")
         others.remove(moved)
         if not any(map(catches_all, rules)):
             others.append({"Actions": actions})
@@ -190,21 +198,8 @@ def _read_listener(
         sticky=any(map(_keeps_clients, forwards)),
         protocol=str(found.get("Protocol") or ""),
         ruled=frozenset(group for rule in others for group in used_groups(rule)),
+        rule=rule_arn,
     )
-
-
-def used_groups(rule: Mapping[str, Any]) -> set[str]:
-    """ARNs of the target groups to which a rule sends requests."""
-    return {arn for arn, weight in weights(rule.get("Actions") or ()).items() if weight}
-
-
-def catches_all(rule: Mapping[str, Any]) -> bool:
-    """Whether a rule leaves no request to the default action."""
-    conditions = rule.get("Conditions") or ()
-    if len(conditions) != 1 or conditions[0].get("Field") != "path-pattern":
-        return False
-    paths = conditions[0].get("PathPatternConfig", conditions[0]).get("Values") or ()
-    return "/*" in paths or "*" in paths
 
 
 def _keeps_clients(forward: Mapping[str, Any]) -> bool:
@@ -281,6 +276,31 @@ def check_traffic(
         return
     _groups(checks, expected, groups)
     _healthy(checks, groups, facts[read_service].value)
+
+
+@check("traffic")
+def check_certificate(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Add a FAIL if the stacks can't create a listener with the configured certificate."""
+    arn, adopt = expected.load_balancer.certificate, expected.adopt
+    if ":acm:" not in arn or (adopt.production_listener and adopt.test_listener):
+        return
+    identity = facts[read_identity].required
+    is_foreign = not arn.startswith(identity.arn_of("acm", ""))
+    # A rehearsal's stacks run with the placeholder, in the example account that it names.
+    if arn.endswith(_PLACEHOLDER_CERTIFICATE) and (is_foreign or pending.deployment):
+        seen = "load_balancer.certificate is still the example's placeholder"
+    elif is_foreign:
+        seen = f"{arn} is in another account or region"
+    else:
+        return
+    checks.fail(
+        "certificate",
+        seen,
+        f"request an ACM certificate in account {identity.account} and region {identity.region}, "
+        "then set load_balancer.certificate to its ARN and load_balancer.host to its domain name",
+    )
 
 
 def _scheme(checks: Checklist, expected: Expected, scheme: str) -> None:
@@ -405,7 +425,7 @@ def _listener(
     by_rule: bool,
 ) -> None:
     """Check that a listener sends all requests to one of the two groups. Only a deployment splits
-    them, by weights: of the default action, or of a rule if ECS deploys."""
+    them, by weights: of the default action, or of a rule."""
     used = {arn: weight for arn, weight in found.weights.items() if weight}
     foreign = used.keys() - known.keys() if known else set()
     shown = ", ".join(
@@ -413,7 +433,9 @@ def _listener(
         for arn, weight in sorted(used.items())
     )
     seen = f"port {found.port} → {shown or 'nothing'}"
-    action = ("the listener rule") if by_rule else ("the listener's default action")
+    action = "the listener rule" if by_rule else "the listener's default action"
+    if by_rule and not found.rule:  # the default action may belong to another service
+        action = "the service's listener rule or default action"
     forward = f"set {action} to forward to the live target group with weight 100"
     other, remove = ("a listener rule"), "delete the rule (`aws elbv2 delete-rule`)"
     if by_rule:
@@ -451,9 +473,8 @@ def _listener(
             "below",
         )
     elif found.sticky:
-        fix = (
-            "set the forward action's stickiness duration to 1 second (`aws elbv2 modify-listener`)"
-        )
+        command = "modify-rule" if found.rule else "modify-listener"
+        fix = f"set the forward action's stickiness duration to 1 second (`aws elbv2 {command}`)"
         checks.fail(
             name,
             f"{seen}, with target group stickiness",

@@ -1,23 +1,30 @@
-"""Checks where the production listener sends traffic between deployments."""
+"""Checks where the production listener sends traffic, between deployments and before a handover."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.serving import Routing
+from quorumshift.domain.deployment.traffic_shift import UNSHIFTED, find_unshifted_traffic
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.routing import find_misrouting
 from quorumshift.ports.deployments import Deployments
+from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
+
+_CONSISTENT_SECONDS = 20
+"""How long to wait for the load balancer's eventually consistent API to show the last shift."""
+_POLL_SECONDS = 5
 
 
 @dataclass(frozen=True, slots=True)
 class RoutingCheck:
     """Compares the listener with the cluster."""
 
-    read_routing: Callable[[], Routing]
+    read_routings: Callable[[], Sequence[Routing]]
     tasks: TaskDiscovery
     deployments: Deployments
 
@@ -26,6 +33,29 @@ class RoutingCheck:
 
         ``cluster`` must have been observed without a deployment.
         """
-        problem = find_misrouting(self.read_routing(), cluster, self.tasks.revisions())
+        problem = find_misrouting(self.read_routings(), cluster, self.tasks.revisions())
         # A deployment or a rollback moves the traffic on purpose, and may have just started.
         return problem if problem and self.deployments.active() is None else None
+
+
+@dataclass(frozen=True, slots=True)
+class ShiftCheck:
+    """Checks that all of the service's routes lead to green before any vote moves."""
+
+    read_routings: Callable[[], Sequence[Routing]]
+    read_green_groups: Callable[[], Sequence[str]]
+    clock: Clock
+
+    def find_problem(self) -> str:
+        """Return why the handover must not start, or "". Raises ``Transient``."""
+        deadline = self.clock.now() + _CONSISTENT_SECONDS
+        while True:
+            try:
+                problem = find_unshifted_traffic(self.read_routings(), self.read_green_groups())
+            except Transient:
+                raise
+            except Exception as error:  # noqa: BLE001 # unknown never means safe
+                return f"{UNSHIFTED}: {error}"
+            if not problem or self.clock.now() >= deadline:
+                return problem
+            self.clock.sleep(_POLL_SECONDS)

@@ -14,6 +14,8 @@ from tasks.hooks import hook
 
 
 def _start(w: Wiring, invocation: HookInvocation) -> HookResult | None:
+    if problem := w.find_unshifted_traffic(invocation.deployment):
+        return HookResult("AfterAllowTraffic", False, problem)
     deployment = w.deployments.describe(invocation.deployment)
     if not w.votes_may_move(deployment):
         raise Transient("the metric checks have not yet passed with all traffic on green")

@@ -273,7 +273,7 @@ TRAITS: dict[str, dict[str, Trait]] = {
         "a rule of another": Trait(lambda a: (a.listen(81, OTHER), a.rule(81, 7, GREEN)), says="rule 7", fails="listener on port 81"),
         "a second rule": Trait(lambda a: a.rule(80, 1, BLUE), says="rule 1", fails="production listener"),
         "the default too": Trait(lambda a: a.listen(80, BLUE), says="port 80 also forwards", fails="production listener", only=ECS),
-        "shared": Trait(lambda a: (a.listen(80, OTHER), a.rule(80, 1, BLUE)), says="through a listener rule", fails="production listener", only=CODEDEPLOY),
+        "shared": Trait(lambda a: (a.listen(80, OTHER), a.rule(80, 1, BLUE)), only=CODEDEPLOY),
         "another service's": Trait(lambda a: a.listen(81, OTHER)),
         "HTTPS for users only": Trait(lambda a: a.listeners[80].update(Protocol="HTTPS"), {"load_balancer.plain_http": True}),
         "HTTPS for both": Trait(lambda a: [one.update(Protocol="HTTPS") for one in a.listeners.values()], says="load_balancer.host", ends="incomplete"),

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.main import main
 from quorumshift.config import load
-from tests.cli.accounts import ACCOUNT, CODEDEPLOY, ECS, REGION, TRAITS, Account, Trait
+from tests.cli.accounts import ACCOUNT, BLUE, CODEDEPLOY, ECS, OTHER, REGION, TRAITS, Account, Trait
 
 pytestmark = pytest.mark.extended
 
@@ -135,3 +135,18 @@ def test_a_healthy_doctor_prints_one_entry_for_each_group_that_applies(tmp_path)
     )
     assert "missing IAM permission" in lines[1]
     assert "  OK   controller: CODE_DEPLOY" in run(account, file, "doctor", "--all")[1]
+
+
+def test_a_codedeploy_service_behind_rules_is_adopted_with_a_warning(tmp_path):
+    account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
+    for port in (80, 9000):
+        account.listen(port, OTHER)
+        account.rule(port, 10, BLUE)
+        account.rules[port][0]["Conditions"] = [{"Field": "path-pattern", "Values": ["/ok*"]}]
+    _, printed, to_do = run(account, file, "init", "--from-service", "main/ledger")
+    assert "the listener rule has conditions (path-pattern)" in to_do
+    assert "Estimated cost" not in printed
+    assert failed(account, file) == {}
+    assert "AWS doesn't document it" in " ".join(run(account, file, "doctor")[1].split())
+    account.rule(80, 11, BLUE)
+    assert "keep only one rule" in failed(account, file)["production listener"]

@@ -600,10 +600,13 @@ def test_the_execution_role_is_asked_for_whole_arns_of_secrets() -> None:
 
 def test_codedeploy_is_asked_for_what_a_deployment_does() -> None:
     identity = Identity("123456789012", "arn:aws-cn:iam::123456789012:user/ada", "cn-north-1")
-    aws = account(answering(), identity=Fact(identity), definition=serving())
+    production, test = fit().listeners.required
+    listeners = Fact((replace(production, rule="arn:rule"), test))
+    aws = account(answering(), identity=Fact(identity), definition=serving(), listeners=listeners)
     asked = EXPECTED.engine.role_permissions(aws, GROUP)
     by_action = {one.action: one.resources for one in asked}
     assert by_action["iam:PassRole"] == ("arn:t", "arn:e")
+    assert by_action["elasticloadbalancing:ModifyRule"] == ("arn:rule",)
     assert by_action["lambda:InvokeFunction"][0] == (
         "arn:aws-cn:lambda:cn-north-1:123456789012:function:app-before-install"
     )

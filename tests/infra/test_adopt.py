@@ -179,3 +179,20 @@ def test_the_exports_of_a_stack_do_not_depend_on_options(
         "service": 9,
         "deployment": 0,
     }
+
+
+def test_the_rules_of_an_adopted_listener_are_checked_from_outside_the_vpc(adopting, described):
+    functions = {
+        one.get("FunctionName"): one for one in adopting.of("AWS::Lambda::Function").values()
+    }
+    granted = {
+        name: set(adopting.granted(one["Role"]["Fn::GetAtt"][0])) for name, one in functions.items()
+    }
+    for name in map(described.names.function, ("AfterAllowTraffic", "Plan")):
+        assert "VpcConfig" not in functions[name]
+        assert {"ecs:DescribeServices", "elasticloadbalancing:DescribeTargetHealth"} <= granted[
+            name
+        ]
+    for actions in granted.values():
+        if "elasticloadbalancing:DescribeTargetHealth" in actions:
+            assert "elasticloadbalancing:DescribeRules" in actions

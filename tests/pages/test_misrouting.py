@@ -1,10 +1,13 @@
 """Traffic that goes to the wrong tasks is reported, and the printed command fixes it."""
 
+import os
 import re
 
 import pytest
 
+import tasks.wiring
 from tests.crash.scripted import DENIED
+from tests.crash.shared_listener import SharedListener
 from tests.pages.scenarios import (
     RECONCILE_SECONDS,
     V2,
@@ -117,3 +120,36 @@ def test_an_unreadable_listener_blocks_nothing(shell):
     assert "traffic was not checked" in shell.run(0, "deploy --image v2 --dry-run")
     shell.wait(3 * 3600)
     assert_the_voters_serve(shell, V1)
+
+
+@pytest.fixture
+def listener(shell, monkeypatch):
+    """Three rules on a shared listener, after one deployment."""
+    shared = SharedListener(shell.world, rules=3)
+    groups = shell.world.settings.rule_groups
+    monkeypatch.setattr("quorumshift.engines.codedeploy.config._list_rule_groups", lambda _: groups)
+    os.environ.update(shell.world.settings.environment())  # the shell restores the environment
+    tasks.wiring.wiring.cache_clear()
+    deploy(shell, "v2")
+    return shared
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+@pytest.mark.parametrize("reset", [[2], [1, 3], [1, 2, 3]], ids=str)
+def test_the_command_fixes_exactly_the_listener_rules_that_were_reset(shell, listener, reset):
+    assert recommended_command(shell) is None
+    listener.stuck = {priority: {"blue": 1} for priority in reset}
+    shell.wait(2 * RECONCILE_SECONDS)
+    command = recommended_command(shell)
+    assert f"`{command}`" in dict(pages(shell))["misrouted"]
+    shell.paste(command)
+    assert listener.stuck == {priority: {"blue": 0, "green": 100} for priority in reset}
+    assert recommended_command(shell) is None
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_a_deleted_rule_gets_no_command_that_takes_over_the_default_action(shell, listener):
+    listener.priorities.clear()
+    shell.wait(2 * RECONCILE_SECONDS)
+    assert "No rule on the production listener" in dict(pages(shell))["misrouted"]
+    assert recommended_command(shell) == "quorumshift doctor"

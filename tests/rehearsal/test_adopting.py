@@ -55,6 +55,9 @@ def provision_as_a_team(world: World, made: Path) -> dict[str, str]:
     (balancer,) = elb.describe_load_balancers()["LoadBalancers"]
     listeners = elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])["Listeners"]
     routes = {one["Port"]: {"listenerArns": [one["ListenerArn"]]} for one in listeners}
+    if "rules" in sys.argv:
+        for listener in listeners:
+            move_behind_rule(elb, listener)
     trusts = {"Effect": "Allow", "Principal": {"Service": "codedeploy.amazonaws.com"}}
     may = {"Effect": "Allow", "Action": "*", "Resource": "*"}
     iam.create_role(
@@ -75,6 +78,16 @@ def provision_as_a_team(world: World, made: Path) -> dict[str, str]:
         blueGreenDeploymentConfiguration={"terminateBlueInstancesOnDeploymentSuccess": ends},
     )
     return outputs
+
+
+def move_behind_rule(elb, listener: dict) -> None:
+    arn = listener["ListenerArn"]
+    conditions = [{"Field": "path-pattern", "Values": ["/*"]}]
+    actions = listener["DefaultActions"]
+    elb.create_rule(ListenerArn=arn, Priority=10, Conditions=conditions, Actions=actions)
+    response = {"StatusCode": "404", "ContentType": "text/plain"}
+    not_found = {"Type": "fixed-response", "FixedResponseConfig": response}
+    elb.modify_listener(ListenerArn=arn, DefaultActions=[not_found])
 
 
 def policy(statement: dict, **more: str) -> str:
@@ -146,12 +159,13 @@ def adopt_and_deploy(file: Path) -> None:
     shutil.rmtree(result.logs)
 
 
-def test_a_service_is_adopted_with_its_group_and_deployed(tmp_path: Path) -> None:
+@pytest.mark.parametrize("routing", ["default-actions", "rules"])
+def test_a_service_is_adopted_with_its_group_and_deployed(tmp_path: Path, routing: str) -> None:
     """In a process of its own: the stage has names and ports that other tests use too."""
     file = tmp_path / "team.toml"
     file.write_text(calm(ETCD.read_text()) + '\n[names]\nservice = "ledger"\n')
     done = subprocess.run(
-        [sys.executable, "-m", __name__, str(file)],
+        [sys.executable, "-m", __name__, str(file), routing],
         cwd=ROOT,
         capture_output=True,
         text=True,

@@ -1,17 +1,18 @@
 """Where the two listeners send requests: the test listener to green, the production listener to the
 tasks that serve.
 
-CodeDeploy changes a listener's default action. ECS itself changes a rule of the listener.
+ECS names the rule that it changes. CodeDeploy names only the listener, so on an adopted listener we
+find the service's rules by their target groups (``rule_groups``, which is otherwise empty).
 """
 
 from __future__ import annotations
 
 import urllib.parse
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
 from quorumshift.adapters.aws.client import every
-from quorumshift.domain.deployment.serving import ForwardedGroup, Routing
+from quorumshift.domain.deployment.serving import ForwardedGroup, Routing, merge_groups
 from quorumshift.domain.errors import MissingResource
 
 
@@ -37,6 +38,16 @@ class _Listeners:
         if not actions:
             raise MissingResource(f"{arn} was not found; deploy the stack again")
         return arn, list(actions[0])
+
+    def _find_rules(self, listener: str, groups: Collection[str]) -> dict[str, list[Any]]:
+        """Return the actions of the service's rules, by the ARN through which they're modified."""
+        rules = every(
+            self._elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=listener
+        )
+        return {
+            listener if rule.get("IsDefault") else rule["RuleArn"]: rule["Actions"]
+            for rule in select_rules(rules, groups)
+        }
 
     def _healthy(self, group: str) -> tuple[str, ...]:
         """Addresses of the healthy targets of a group (ARN)."""
@@ -79,11 +90,14 @@ class ListenerRoute(_Listeners):
     green's.
     """
 
-    def __init__(self, elbv2: Any, production_listener: str, test_url: str) -> None:
+    def __init__(
+        self, elbv2: Any, production_listener: str, test_url: str, rule_groups: Collection[str] = ()
+    ) -> None:
         """``production_listener``: its ARN. The test listener belongs to the same load balancer,
         and listens on the port of ``test_url``."""
         self._elbv2 = elbv2
         self._production = production_listener
+        self._rule_groups = rule_groups
         self._port = urllib.parse.urlsplit(test_url).port
 
     def healthy_targets(self) -> frozenset[str]:
@@ -101,9 +115,12 @@ class ListenerRoute(_Listeners):
         )
         for listener in listeners:
             if listener["Port"] == self._port:
-                return [
-                    arn for arn, weight in weights(listener["DefaultActions"]).items() if weight
-                ]
+                routes = [listener["DefaultActions"]]
+                if self._rule_groups:
+                    routes = [
+                        *self._find_rules(listener["ListenerArn"], self._rule_groups).values()
+                    ]
+                return [arn for route in routes for arn, weight in weights(route).items() if weight]
         raise MissingResource(
             f"the load balancer has no test listener on port {self._port}; deploy the stack again"
         )
@@ -112,22 +129,69 @@ class ListenerRoute(_Listeners):
 class ProductionListener(_Listeners):
     """Implements ``ports.ProductionRoute``."""
 
-    def __init__(self, elbv2: Any, listener: Callable[[], str]) -> None:
+    def __init__(
+        self, elbv2: Any, listener: Callable[[], str], rule_groups: Collection[str] = ()
+    ) -> None:
         """``listener``: returns the ARN of the production listener, or of its rule."""
         self._elbv2 = elbv2
         self._listener = listener
+        self._rule_groups = rule_groups
 
     def leads_to(self) -> tuple[ForwardedGroup, ...]:
         """The target groups that the listener sends requests to. Raises ``MissingResource``."""
-        return tuple(self.read_routing({}).groups.values())
+        return merge_groups(self.read_routings({}))
 
-    def read_routing(self, service: Mapping[str, Any]) -> Routing:
-        """Read the listener. ``service`` comes from DescribeServices, and supplies any target group
-        that was removed from the listener. Raises ``MissingResource``."""
-        arn, actions = self._describe(self._listener())
-        shares = dict.fromkeys(_list_target_groups(service), 0) | weights(actions)
-        groups = {group: self._read_group(group, weight) for group, weight in shares.items()}
-        return Routing(arn, tuple(actions), groups)
+    def read_routings(self, service: Mapping[str, Any]) -> tuple[Routing, ...]:
+        """Read each of the service's routes. ``service`` comes from DescribeServices, and supplies
+        any target group that was removed from the listener. Raises ``MissingResource``."""
+        if self._rule_groups:
+            routes = self._find_rules(self._listener(), self._rule_groups)
+        else:
+            routes = dict([self._describe(self._listener())])
+        routings = []
+        for arn, actions in routes.items():
+            shares = dict.fromkeys(_list_target_groups(service), 0) | weights(actions)
+            groups = {group: self._read_group(group, weight) for group, weight in shares.items()}
+            routings.append(Routing(arn, tuple(actions), groups))
+        return tuple(routings)
+
+
+def select_rules(
+    rules: Iterable[Mapping[str, Any]], groups: Collection[str]
+) -> list[Mapping[str, Any]]:
+    """Return the rules of one listener that send requests to the target groups with these names,
+    by priority, with the default rule last. If none does, return those that give them weight 0."""
+
+    def includes_ours(arns: Iterable[str]) -> bool:
+        return any(group_name(arn) in groups for arn in arns)
+
+    attached = [rule for rule in rules if includes_ours(weights(rule.get("Actions") or ()))]
+    ours = [rule for rule in attached if includes_ours(used_groups(rule))] or attached
+    selected = [rule for rule in ours if not rule.get("IsDefault")]
+    selected.sort(key=lambda rule: int(rule["Priority"]))
+    if not any(map(catches_all, selected)):
+        selected += [rule for rule in ours if rule.get("IsDefault")]
+    return selected
+
+
+def used_groups(rule: Mapping[str, Any]) -> set[str]:
+    """ARNs of the target groups to which a rule sends requests."""
+    return {arn for arn, weight in weights(rule.get("Actions") or ()).items() if weight}
+
+
+def catches_all(rule: Mapping[str, Any]) -> bool:
+    """Whether a rule leaves no request to the default action."""
+    conditions = rule.get("Conditions") or []
+    if len(conditions) != 1 or conditions[0].get("Field") != "path-pattern":
+        return False
+    paths = conditions[0].get("PathPatternConfig", conditions[0]).get("Values") or ()
+    return "/*" in paths or "*" in paths
+
+
+def find_green_groups(service: Mapping[str, Any], deployment: str) -> list[str]:
+    """Return the target group ARNs of the task set that a CodeDeploy deployment created."""
+    sets = [one for one in service.get("taskSets") or () if one.get("externalId") == deployment]
+    return _list_target_groups({"taskSets": sets})
 
 
 def _list_target_groups(service: Mapping[str, Any]) -> list[str]:

@@ -27,8 +27,8 @@ LEFT_BEHIND = (
 )
 """What to do about a further listener or rule that forwards to the two target groups."""
 SHARED_LISTENER = (
-    "with CodeDeploy, quorumshift supports only a listener's default action. Create a dedicated "
-    "listener for the service, and set it in the deployment group and in [adopt]"
+    "forward the listener's default action to the service. Listener rules aren't supported with "
+    "deployment.moved_from_codedeploy, or on a listener that the stacks create for CodeDeploy"
 )
 _CONTROLLER = {"type": "ECS"}
 _SERVES, _OTHER = "targetGroupArn", "alternateTargetGroupArn"

@@ -34,6 +34,7 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
     TaskFailure,
 )
+from quorumshift.domain.deployment.traffic_shift import CHECK_RULES, UNSHIFTED
 
 REPLACED = "ReplacedByAnother"
 """The error of a deployment that another one has superseded."""
@@ -356,6 +357,8 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
             "Fix the problem that the check reported (or the check itself), then deploy again.",
         )
     advice = _AFTER_HOOK.get(check.name, "Fix the problem, then deploy again.")
+    if check.reason.startswith(UNSHIFTED):
+        advice = CHECK_RULES
     cause = f"{check.name} failed: {check.reason}"
     return DeploymentAssessment(DeploymentDecision.DANGER, "CheckFailed", cause, advice)
 

@@ -6,7 +6,8 @@ been rolled back.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import math
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -39,6 +40,18 @@ class Routing:
     arn: str
     actions: tuple[Mapping[str, Any], ...]
     groups: Mapping[str, ForwardedGroup]
+
+
+def merge_groups(routings: Sequence[Routing]) -> tuple[ForwardedGroup, ...]:
+    """Return the target groups of all routes, as if each route received the same traffic."""
+    totals = [sum(one.weight for one in routing.groups.values()) or 1 for routing in routings]
+    merged: dict[str, ForwardedGroup] = {}
+    for routing, total in zip(routings, totals, strict=True):
+        scale = math.lcm(*totals) // total
+        for arn, group in routing.groups.items():
+            earlier = merged[arn].weight if arn in merged else 0
+            merged[arn] = replace(group, weight=earlier + group.weight * scale)
+    return tuple(merged.values())
 
 
 @dataclass(frozen=True, slots=True)

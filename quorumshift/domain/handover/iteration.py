@@ -127,6 +127,7 @@ def next_iteration(
     *,
     between_deployments: bool = False,
     rolling_back: bool = False,
+    veto: str = "",
 ) -> Iteration:
     """Decide what the handover does next. Pure.
 
@@ -138,6 +139,8 @@ def next_iteration(
 
     ``rolling_back``: it was started as a reverse handover, and no hook waits for it. It ends only
     after the deployment has stopped, because the locks cannot be released before.
+
+    ``veto``: why the votes must not move to green, if there is such a reason.
     """
     if state.superseded:
         return _superseded(state, asked, last)
@@ -146,6 +149,8 @@ def next_iteration(
     now = _Context(state, facts, memory, last, between_deployments, rolling_back)
 
     course = current_course(asked, last, stopped=state.stopped)
+    if veto:
+        course = replace(course, colour=Colour.BLUE, rollback_reason=veto)
     if last_result and last_result.copies_differ and course.colour is Colour.GREEN:
         course = replace(course, colour=Colour.BLUE, rollback_reason=last_result.refused)
     plan = _search(now, course)

@@ -8,28 +8,36 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.deployment.serving import Routing, who_serves
+from quorumshift.domain.deployment.serving import Routing, merge_groups, who_serves
 from quorumshift.domain.recovery.gaps import Gap
 
 MISROUTED = "misrouted"
 _FINAL_ACTIONS = ("forward", "redirect", "fixed-response")
 _CHECK_TARGETS = "run `quorumshift doctor` to see why the load balancer has no healthy targets"
+_NO_RULE = Gap(
+    MISROUTED,
+    "No rule on the production listener forwards to the service's target groups",
+    "restore the service's listener rule, then check it with `quorumshift doctor`",
+)
 
 
 def find_misrouting(
-    routing: Routing, cluster: ClusterObservation, revisions: Mapping[str, str]
+    routings: Sequence[Routing], cluster: ClusterObservation, revisions: Mapping[str, str]
 ) -> Gap | None:
     """Report traffic that doesn't reach the right tasks. Call it only between deployments, when
     the blue tasks are the service's primary ones. ``revisions`` maps addresses to revisions."""
     ready = {node.address for node in cluster.nodes if node.ready}
     primary = {node.address for node in cluster.nodes if node.colour is Colour.BLUE} & ready
     voters = {node.address for node in cluster.voters} & ready
-    targets = {arn: {*group.healthy, *group.unchecked} for arn, group in routing.groups.items()}
-    used = [arn for arn, group in routing.groups.items() if group.weight]
+    if not routings:  # the default action may belong to another service, so don't change it
+        return _NO_RULE if voters else None
+    groups = {arn: group for routing in routings for arn, group in routing.groups.items()}
+    targets = {arn: {*group.healthy, *group.unchecked} for arn, group in groups.items()}
+    used = list(dict.fromkeys(arn for routing in routings for arn in _list_used(routing)))
 
     # Requests that succeed are only moved to primary tasks that vote. Once those tasks have lost
     # all their votes, they may be unable to read the data.
@@ -41,18 +49,24 @@ def find_misrouting(
     destination = next(matching, None)
     if used == [destination]:
         return None
-    serving = who_serves(tuple(routing.groups.values()), revisions).sentence
+    serving = who_serves(merge_groups(routings), revisions).sentence
     if destination is None:
         # Without a ready voter, the service is still starting or has lost its quorum.
         if not (is_failing and voters):
             return None
         return Gap(MISROUTED, f"The cluster is running, but {serving}", _CHECK_TARGETS)
-    name = routing.groups[destination].group
+    name = groups[destination].group
+    wrong = [routing for routing in routings if _list_used(routing) != [destination]]
+    command = " && ".join(build_command(routing, destination) for routing in wrong)
     return Gap(
         MISROUTED,
         f"All production traffic should go to target group {name}, but {serving}",
-        f"send the traffic to {name} by running `{build_command(routing, destination)}`",
+        f"send the traffic to {name} by running `{command}`",
     )
+
+
+def _list_used(routing: Routing) -> list[str]:
+    return [arn for arn, group in routing.groups.items() if group.weight]
 
 
 def build_command(routing: Routing, destination: str) -> str:
@@ -70,13 +84,13 @@ def build_command(routing: Routing, destination: str) -> str:
 def _build_forward_action(routing: Routing, destination: str) -> dict[str, Any]:
     old = next(action for action in routing.actions if action["Type"] in _FINAL_ACTIONS)
     config = dict(old.get("ForwardConfig") or {})
-    if len(config.get("TargetGroups") or ()) < len(routing.groups):
+    groups = dict.fromkeys((*routing.groups, destination))
+    if len(config.get("TargetGroups") or ()) < len(groups):
         # AWS requires group stickiness if one of several target groups is sticky itself.
         config["TargetGroupStickinessConfig"] = {"Enabled": True, "DurationSeconds": 1}
     # ECS can only deploy to a target group that's attached, so the idle one stays.
     config["TargetGroups"] = [
-        {"TargetGroupArn": arn, "Weight": 100 if arn == destination else 0}
-        for arn in routing.groups
+        {"TargetGroupArn": arn, "Weight": 100 if arn == destination else 0} for arn in groups
     ]
     order = {"Order": old["Order"]} if "Order" in old else {}
     return {"Type": "forward", **order, "ForwardConfig": config}

@@ -106,8 +106,9 @@ class CodeDeploy(BlueGreen):
     def test_route(self, context: Context) -> TrialRoute:
         from quorumshift.adapters.aws.listeners import ListenerRoute
 
+        settings = context.settings
         return ListenerRoute(
-            context.client("elbv2"), context.settings.listener, context.settings.test_url
+            context.client("elbv2"), settings.listener, settings.test_url, settings.rule_groups
         )
 
     def production_route(self, context: Context) -> str:

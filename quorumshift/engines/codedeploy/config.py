@@ -52,7 +52,17 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
 def _layout(configuration: Configuration) -> Layout:
     adopted = configuration.adopt.deployment_group
     alarms = [*configuration.names.alarms, *configuration.alarms.own] if adopted else None
-    return Layout(has_load_balancer=True, brought_alarms=alarms)
+    groups = _list_rule_groups(configuration)
+    return Layout(has_load_balancer=True, brought_alarms=alarms, rule_groups=groups)
+
+
+def _list_rule_groups(configuration: Configuration) -> tuple[str, ...]:
+    adopt = configuration.adopt
+    if not (adopt.production_listener or adopt.test_listener):
+        return ()
+    arns = filter(None, (adopt.blue_target_group, adopt.green_target_group))
+    adopted = tuple(arn.split("/")[1] for arn in arns)
+    return adopted or (configuration.names.blue, configuration.names.green)
 
 
 KEYS = BLUE_GREEN._replace(

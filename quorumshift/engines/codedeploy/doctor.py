@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -12,7 +12,13 @@ from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 from quorumshift.doctor.roles import Permission, to_invoke, to_pass_roles
 from quorumshift.doctor.service import read_definition
-from quorumshift.doctor.traffic import check_setup_listeners, check_setup_targets
+from quorumshift.doctor.traffic import (
+    Listener,
+    check_setup_listeners,
+    check_setup_targets,
+    our_listeners,
+    read_listeners,
+)
 from quorumshift.domain.deployment.appspec import MOST_ALARMS, ROLLBACK_EVENTS, TOO_MANY_ALARMS
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.deployment.strategy import minutes_in_all
@@ -25,6 +31,7 @@ from quorumshift.engines.codedeploy.groups import (
 )
 
 _MISSING = ("ApplicationDoesNotExistException", "DeploymentGroupDoesNotExistException")
+_NOT_SUBSCRIBED = "SubscriptionRequiredException"
 _IN_THE_GROUP = "update the deployment group (`aws deploy update-deployment-group`)"
 _SERVICE, _LISTENERS, _TARGETS = (
     "service of the group",
@@ -70,12 +77,17 @@ class CodeDeployNeeds(BlueGreenNeeds):
         identity, names = aws[read_identity].required, aws.expected.names
         sets = identity.arn_of("ecs", f"task-set/{names.cluster}/{names.service}/*")
         listeners = tuple(sorted(setup.production | setup.test))
+        rules = _list_rules(aws.expected, aws[read_listeners].value or ())
         return (
             Permission("ecs:CreateTaskSet", (sets,)),
             Permission("elasticloadbalancing:ModifyListener", listeners),
+            *([Permission("elasticloadbalancing:ModifyRule", rules)] if rules else []),
             to_invoke(identity, aws.expected.hooks),
             *to_pass_roles(aws[read_definition].required),
         )
+
+    def shifts_by_rule(self, expected: Expected) -> bool:
+        return bool(expected.configuration.layout.rule_groups)
 
     def controller_fix(self, expected: Expected, controller: str) -> str:
         if expected.adopt.service and controller == "ECS":
@@ -116,11 +128,32 @@ def _listeners(pairs: list[dict[str, Any]], route: str) -> frozenset[str]:
     )
 
 
+def _list_rules(expected: Expected, listeners: Sequence[Listener]) -> tuple[str, ...]:
+    return tuple(one.rule for one in our_listeners(expected, listeners) if one and one.rule)
+
+
+@check("traffic")
+def check_listener_rules(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Warn that a service behind a listener rule depends on undocumented behaviour."""
+    if _list_rules(expected, facts[read_listeners].value or ()):
+        checks.warn(
+            "listener rules",
+            "users report that CodeDeploy updates listener rules, but AWS doesn't document it",
+            "try a deployment in staging first. If a rule stays on the old tasks, the deployment "
+            "rolls back before any vote moves",
+        )
+
+
 @check("deployment")
 def check_codedeploy(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
     """Check that the application and the group exist, and deploy this service."""
+    if _NOT_SUBSCRIBED in facts[read_application].unknown:
+        _report_missing_subscription(checks, pending)
+        return
     name, wanted = expected.names.application, expected.names.deployment_group
     adopted = expected.adopt.deployment_group
     rival = facts[read_rival].value
@@ -168,6 +201,23 @@ def check_codedeploy(
         _rollback(checks, group)
         check_alarms(checks, facts, group)
     check_active(checks, facts)
+
+
+def _report_missing_subscription(checks: Checklist, pending: PendingStacks) -> None:
+    # Changing the engine of an existing service would replace it.
+    switch = (
+        'set deployment.engine = "ecs"'
+        if pending.service
+        else 'create a new service with deployment.engine = "ecs"'
+    )
+    checks.fail(
+        "application",
+        f"this account can't use CodeDeploy ({_NOT_SUBSCRIBED})",
+        f"{switch}, which doesn't need CodeDeploy. Otherwise, check that the account is fully "
+        "activated and on a paid plan, or contact AWS Support",
+    )
+    why = because("CodeDeploy is unavailable")
+    checks.skip(why, "deployment group", _SERVICE, _LISTENERS, _TARGETS, *_REST)
 
 
 def _group(checks: Checklist, expected: Expected, facts: Facts, group: DeploymentSetup) -> None:

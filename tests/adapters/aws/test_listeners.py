@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.listeners import ListenerRoute, ProductionListener
+from quorumshift.adapters.aws.listeners import ListenerRoute, ProductionListener, select_rules
 from quorumshift.domain.deployment.serving import ForwardedGroup
 from quorumshift.domain.errors import MissingResource
 from tests.adapters.aws.api import Api
@@ -73,7 +73,7 @@ def test_where_users_are_led_is_read_with_weights_and_healthy_targets() -> None:
 def test_a_default_rule_is_modified_through_its_listener(is_default, modifiable):
     api = Api("elbv2", describe_rules={"Rules": [{"IsDefault": is_default, "Actions": []}]})
     rule = ProductionListener(Client(lambda: api), lambda: "arn:listener-rule/app/a/1/2/3")
-    assert rule.read_routing({}).arn == modifiable
+    assert rule.read_routings({})[0].arn == modifiable
 
 
 def test_a_target_group_that_no_listener_uses_is_found_through_the_service():
@@ -84,7 +84,7 @@ def test_a_target_group_that_no_listener_uses_is_found_through_the_service():
         describe_target_health={"TargetHealthDescriptions": [target]},
     )
     service = {"taskSets": [{"loadBalancers": [{"targetGroupArn": "targetgroup/green/1"}]}]}
-    routing = ProductionListener(Client(lambda: api), lambda: "arn").read_routing(service)
+    (routing,) = ProductionListener(Client(lambda: api), lambda: "arn").read_routings(service)
     assert list(routing.groups.values()) == [ForwardedGroup("green", 0, (), ("10.0.0.1",))]
 
 
@@ -93,3 +93,25 @@ def test_the_test_route_is_read_from_the_listener() -> None:
     assert ours.healthy_targets() == {"10.0.0.4"}
     with pytest.raises(MissingResource, match="no test listener on port 9090"):
         route([listener(8080, one=100)]).healthy_targets()
+
+
+@pytest.mark.parametrize(
+    ("path", "of_rule", "of_default", "selected"),
+    [
+        pytest.param("/a", {"ours": 1}, {"other": 1}, ["1"], id="shared listener"),
+        pytest.param("/a", {"other": 1}, {"ours": 1}, ["default"], id="default action"),
+        pytest.param("/a", {"ours": 1}, {"ours": 1}, ["1", "default"], id="both"),
+        pytest.param("/*", {"ours": 1}, {"ours": 1}, ["1"], id="unreachable default"),
+        pytest.param("/a", {"ours": 1}, {"ours": 0, "other": 1}, ["1"], id="only attached"),
+        pytest.param("/a", {"ours": 0}, {"other": 1}, ["1"], id="no weight"),
+        pytest.param("/a", {"other": 1}, {"other": 1}, [], id="none"),
+    ],
+)
+def test_the_services_rules_are_found_by_target_group(path, of_rule, of_default, selected):
+    rule, default = (listener(80, **one)["DefaultActions"] for one in (of_rule, of_default))
+    conditions = [{"Field": "path-pattern", "Values": [path]}]
+    rules = [
+        {"Priority": "default", "IsDefault": True, "Actions": default},
+        {"Priority": "1", "Conditions": conditions, "Actions": rule},
+    ]
+    assert [one["Priority"] for one in select_rules(rules, ["arn:ours"])] == selected

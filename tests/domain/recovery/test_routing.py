@@ -43,7 +43,7 @@ def find_fix(routing, voters):
         )
         for name, colour in (("old", Colour.BLUE), ("new", Colour.GREEN))
     )
-    problem = find_misrouting(routing, ClusterObservation(0, nodes, 1, Membership.CONFIRMED), {})
+    problem = find_misrouting([routing], ClusterObservation(0, nodes, 1, Membership.CONFIRMED), {})
     return problem and problem.fix
 
 

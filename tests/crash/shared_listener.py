@@ -1,0 +1,60 @@
+"""Puts the simulated service behind rules, on listeners whose default action serves a neighbour."""
+
+from dataclasses import replace
+
+from quorumshift.adapters.aws.listeners import group_name, weights
+from tests.sample import SETTINGS
+
+GROUP = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
+RULE = "arn:listener-rule/{}"
+
+
+def forward(shares):
+    groups = [{"TargetGroupArn": GROUP.format(name), "Weight": n} for name, n in shares.items()]
+    return [{"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}]
+
+
+class SharedListener:
+    """``stuck``: the weights of the production rules that CodeDeploy doesn't move, by priority."""
+
+    def __init__(self, world, rules=2):
+        self.priorities = list(range(1, rules + 1))
+        self.stuck = {}
+        self.stuck_test_rule = None
+        self.error = None
+        self._service = world.service
+        world.settings = replace(world.settings, rule_groups=("blue", "green"))
+        ecs, elbv2 = world.aws.operations["ecs"], world.aws.operations["elbv2"]
+        self._services, self._listeners = ecs["describe_services"], elbv2["describe_listeners"]
+        ecs["describe_services"] = self._describe_services
+        elbv2["describe_listeners"] = self._describe_listeners
+        elbv2.update(describe_rules=self._describe_rules, modify_rule=self._modify_rule)
+
+    def _describe_services(self, **request):
+        response = self._services(**request)
+        groups = {one.id: GROUP.format(one.group) for one in self._service.sets}
+        for task_set in response["services"][0]["taskSets"]:
+            task_set["loadBalancers"] = [{"targetGroupArn": groups[task_set["id"]]}]
+        return response
+
+    def _describe_listeners(self, **request):
+        default = {"DefaultActions": forward({"neighbour": 1})}
+        return {"Listeners": [one | default for one in self._listeners(**request)["Listeners"]]}
+
+    def _describe_rules(self, ListenerArn):
+        if ListenerArn != SETTINGS.listener:
+            ours = {1: self.stuck_test_rule or self._service.test}
+        elif self.error:
+            raise self.error
+        else:
+            ours = {one: self.stuck.get(one, self._service.production) for one in self.priorities}
+        rules = [
+            {"RuleArn": RULE.format(one), "Priority": str(one), "Actions": forward(shares)}
+            for one, shares in (ours | {99: {"neighbour": 1}}).items()
+        ]
+        return {"Rules": [*rules, {"IsDefault": True, "Actions": forward({"neighbour": 1})}]}
+
+    def _modify_rule(self, RuleArn, Actions):
+        shares = {group_name(arn): weight for arn, weight in weights(Actions).items()}
+        self.stuck[int(RuleArn.rpartition("/")[2])] = shares
+        return {}

@@ -1,0 +1,71 @@
+"""``doctor`` finds what would break a first deployment before any stack is created."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from quorumshift.adapters.aws.client import Client
+from quorumshift.config import load
+from quorumshift.doctor.checks import WARNING, CheckState, Fact
+from quorumshift.doctor.notifications import Topic
+from quorumshift.doctor.queries import look_up
+from tests.adapters.aws.api import Api, refusal
+from tests.doctor.accounts import bare, fit
+from tests.doctor.pages import case, judged
+
+IDENTITY = fit().identity.required
+PLACEHOLDER = load(Path(__file__).parents[2] / "quorumshift.toml").load_balancer.certificate
+
+
+def failures(group, facts, **tables):
+    checks = judged(group, *case(facts, **tables)).checks
+    return [one for one in checks if one.state is CheckState.FAIL]
+
+
+@pytest.mark.parametrize(
+    ("account", "advice"), [(bare, 'set deployment.engine = "ecs"'), (fit, "a new service")]
+)
+def test_an_account_without_codedeploy_fails(account, advice):
+    api = Api("codedeploy", get_application=refusal("SubscriptionRequiredException"))
+    refused = look_up(lambda: Client(lambda: api).get_application(applicationName="app"))
+    (failure,) = failures("deployment", replace(account(), application=refused))
+    assert "SubscriptionRequiredException" in failure.seen
+    assert advice in failure.fix
+
+
+@pytest.mark.parametrize(
+    ("certificate", "problem"),
+    [
+        (PLACEHOLDER, "placeholder"),
+        (replace(IDENTITY, account="9" * 12).arn_of("acm", "certificate/1"), "another account"),
+        (replace(IDENTITY, region="sa-east-1").arn_of("acm", "certificate/1"), "or region"),
+    ],
+)
+def test_a_certificate_that_the_listeners_cannot_use_fails(certificate, problem):
+    (failure,) = failures("traffic", bare(), load_balancer={"certificate": certificate})
+    assert problem in failure.seen
+
+
+@pytest.mark.parametrize("certificate", ["", IDENTITY.arn_of("acm", "certificate/1")])
+def test_a_local_certificate_or_plain_http_passes(certificate):
+    assert failures("traffic", bare(), load_balancer={"certificate": certificate}) == []
+
+
+@pytest.mark.parametrize(
+    ("facts", "environment", "keys", "warns"),
+    [
+        (bare(), "prod", {}, True),
+        (bare(), "staging", {}, False),
+        (bare(), "prod", {"email": "on-call@example.com"}, False),
+        (bare(), "prod", {"slack_secret": "webhook"}, False),
+        (fit(), "prod", {}, False),
+        (fit(topic=Fact(Topic(0, 0))), "prod", {}, True),
+        (fit(topic=Fact(Topic(0, 0))), "prod", {"slack_secret": "webhook"}, True),
+        (fit(topic=Fact(Topic(0, 0))), "staging", {}, False),
+    ],
+)
+def test_production_without_a_recipient_gets_a_warning(facts, environment, keys, warns):
+    tables = {"environment": {"name": environment}, "notifications": {"email": "", **keys}}
+    checks = judged("notifications", *case(facts, **tables)).checks
+    assert any(one.seen.startswith(WARNING) for one in checks) is warns

@@ -1,0 +1,32 @@
+"""The handover starts only if every route forwards to green alone."""
+
+import pytest
+
+from quorumshift.domain.deployment.serving import ForwardedGroup, Routing, merge_groups
+from quorumshift.domain.deployment.traffic_shift import find_unshifted_traffic
+
+
+def rule(**weights):
+    return Routing("rule", (), {name: ForwardedGroup(name, n, ()) for name, n in weights.items()})
+
+
+def test_routes_that_forward_only_to_green_pass():
+    assert find_unshifted_traffic([rule(a=0, b=100), rule(b=1)], ["b"]) == ""
+
+
+@pytest.mark.parametrize(
+    ("rules", "green", "reason"),
+    [
+        ([rule(a=1, b=99)], ["b"], "rule forwards to a"),
+        ([rule(b=1), rule(a=1)], ["b"], "rule forwards to a"),
+        ([rule(a=0, b=0)], ["b"], "doesn't forward to any target group"),
+        ([], ["b"], "no rule on the production listener"),
+        ([rule(b=1)], [], "ECS doesn't list a target group"),
+    ],
+)
+def test_any_other_routing_prevents_the_handover(rules, green, reason):
+    assert reason in find_unshifted_traffic(rules, green)
+
+
+def test_merged_rules_count_equally_whatever_the_scale_of_their_weights():
+    assert [one.weight for one in merge_groups([rule(a=1), rule(a=0, b=100)])] == [100, 100]

@@ -1,0 +1,124 @@
+"""Behind listener rules, no vote moves unless CodeDeploy has moved every rule to green."""
+
+import pytest
+
+from tests.crash.faults import read
+from tests.crash.functions import handler
+from tests.crash.scripted import BLUE, DENIED, DOWN, GREEN, IMAGE, Scripted
+from tests.crash.shared_listener import RULE, SharedListener
+
+pytestmark = pytest.mark.extended
+ON_BLUE = {"blue": 100, "green": 0}
+
+
+def build(faults="", rules=2, **request):
+    world = Scripted(read(faults), engine="codedeploy", strict=True)
+    world.request = {"image": IMAGE, **request}
+    return world, SharedListener(world, rules)
+
+
+@pytest.fixture
+def run(monkeypatch):
+    """Run a deployment with the reconcilers and the watchdog, and return everyone who ever voted.
+    ``before`` is called with the name of each Lambda function that is about to run."""
+
+    def run_world(world, before=lambda _: None):
+        voters = set()
+
+        def load(function):
+            before(function)
+            voters.update(world.voters)
+            return handler(function)
+
+        monkeypatch.setattr("tests.crash.functions.handler", load)
+        ran = world.run()
+        assert set(ran.kinds) <= {"deployed"}, ran.wrong
+        return voters | world.voters
+
+    return run_world
+
+
+def assert_rolled_back(world, reason):
+    _, rollback = world.engine.all.values()
+    assert rollback.status == "Succeeded"
+    assert {task.address for task in world.service.tasks} == set(BLUE)
+    assert reason in world.cause
+
+
+@pytest.mark.parametrize(
+    "steps", [(100,), (10, 100), range(10, 101, 10)], ids=["all-at-once", "canary", "linear"]
+)
+def test_the_votes_follow_rules_that_move(run, steps, monkeypatch):
+    monkeypatch.setattr("tests.crash.engine.SHIFT", steps)
+    world, _ = build()
+    run(world)
+    assert world.end == ("Deployed", "")
+    assert world.voters == set(GREEN)
+    assert "misrouted" not in str(world.aws.attributes)
+
+
+@pytest.mark.parametrize("options", [{}, {"irreversible": True}, {"allowDegraded": True}], ids=str)
+@pytest.mark.parametrize("rules", [1, 2])
+def test_a_rule_that_stays_on_blue_rolls_the_deployment_back(run, rules, options):
+    world, listener = build(rules=rules, **options)
+    listener.stuck[rules] = ON_BLUE
+    assert run(world) == set(BLUE)
+    assert "green" not in world.handovers
+    assert world.end == ("RolledBack", "CheckFailed")
+    assert_rolled_back(world, f"new tasks: {RULE.format(rules)} forwards to blue.")
+    assert "Next: Run `quorumshift doctor` to check the listener rules" in world.cause
+
+
+def test_a_test_rule_that_stays_on_blue_rolls_the_deployment_back(run):
+    world, listener = build()
+    listener.stuck_test_rule = ON_BLUE
+    assert run(world) == set(BLUE)
+    assert_rolled_back(world, "does not match the green tasks")
+
+
+@pytest.mark.parametrize(
+    ("error", "reason"),
+    [
+        (DENIED, "goes to the new tasks: An error occurred (AccessDenied"),
+        (DOWN, "describe_rules"),
+    ],
+    ids=["denied", "unavailable"],
+)
+def test_unreadable_rules_roll_the_deployment_back(run, error, reason):
+    world, listener = build()
+    listener.error = error
+    assert run(world) == set(BLUE)
+    assert "green" not in world.handovers
+    assert_rolled_back(world, reason)
+
+
+def test_an_approval_cannot_start_the_handover_while_a_rule_is_on_blue(run):
+    world, listener = build("approve@300", approval=["before-handover"])
+    listener.stuck[1] = ON_BLUE
+    assert run(world) == set(BLUE)
+    assert "To start the handover" not in str(world.evidence)
+    assert_rolled_back(world, "forwards to blue")
+
+
+def test_a_rule_that_is_reset_while_approval_is_pending_rolls_the_deployment_back(run):
+    world, listener = build("approve@400", approval=["before-handover"])
+
+    def reset(_):
+        if "To start the handover" in str(world.evidence):
+            listener.stuck[1] = ON_BLUE
+
+    assert run(world, reset) == set(BLUE)
+    assert "green" in world.handovers
+    assert_rolled_back(world, "forwards to blue")
+
+
+def test_a_stale_read_of_the_rules_does_not_fail_the_deployment(run):
+    world, listener = build()
+
+    def lag(function):
+        if function == "AfterAllowTraffic":
+            listener.stuck[1] = {"blue": 10, "green": 90}
+            world.hub.after(10, listener.stuck.clear)
+
+    run(world, lag)
+    assert world.end == ("Deployed", "")
