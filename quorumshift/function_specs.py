@@ -139,6 +139,7 @@ _READ_EVIDENCE = ("logs:GetLogEvents",)
 _READ_ALARMS = ("cloudwatch:DescribeAlarms", Need.LIST_ALARMS)
 _START_HANDOVER = ("states:DescribeExecution", "states:StartExecution")
 _RESUME_HANDOVER = ("states:RedriveExecution",)
+READ_BUILD_LOG = "logs:GetLogEvents#build"
 READ_DEPLOY = "states:DescribeExecution#deploy"
 READ_OWNER, WRITE_OWNER = _UPDATE_OWNER = ("dynamodb:GetItem#owner", "dynamodb:PutItem#owner")
 """Only functions outside the VPC use the owner table, so it needs no VPC endpoint."""
@@ -191,7 +192,7 @@ _DEPLOY = (
         timeout_seconds=110,
     ),
     FunctionSpec("StartBuild", ("codebuild:BatchGetProjects", "codebuild:StartBuild")),
-    FunctionSpec("PollBuild", ("codebuild:BatchGetBuilds", READ_OWNER)),
+    FunctionSpec("PollBuild", ("codebuild:BatchGetBuilds", READ_BUILD_LOG, READ_OWNER)),
     FunctionSpec(
         "RegisterTaskDefinition",
         (

@@ -110,6 +110,11 @@ class Names:
         return f"{self.root}-build"
 
     @property
+    def build_log_group(self) -> str:
+        """The name of the CodeBuild project's log group."""
+        return f"/aws/codebuild/{self.project}"
+
+    @property
     def deploy(self) -> str:
         """The name of the state machine that deploys."""
         return f"{self.root}-deploy"

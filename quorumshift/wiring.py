@@ -210,7 +210,12 @@ class Wiring:
     def builds(self) -> CodeBuilds:
         from quorumshift.adapters.aws.codebuild import CodeBuilds
 
-        return CodeBuilds(self.client("codebuild"), self.settings.project, self.settings.repository)
+        return CodeBuilds(
+            self.client("codebuild"),
+            self.settings.project,
+            self.settings.repository,
+            self.client("logs"),
+        )
 
     @cached_property
     def notifier(self) -> Notifier:

@@ -75,6 +75,16 @@ OWN = {
     ],
 }
 """Alarms and checks of the team's own."""
+PRIVATE_BUILD = {
+    "build.repository": "https://github.com/owner/name",
+    "build.connection": "arn:aws:codeconnections:us-east-1:123456789012:connection/1234-abcd",
+    "build.context": "-it's $here",
+    "build.target": "runtime",
+    "build.args": {"EMPTY": "", "TEXT": "--a 'b' \"$HOME\" $(c) \\n é\n"},
+    "build.submodules": True,
+    "build.docker_hub_secret": "ci/hub",
+    "build.size": "medium",
+}
 STOCK = {
     "service.name": "stock",
     "service.command": ["--log-level", "warn"],
@@ -109,7 +119,7 @@ STOCK_BY_ECS = {
 OF_AN_ACCOUNT = {
     **BY_ECS,
     **OPEN_TO_GITHUB,
-    "build.repository": "https://github.com/owner/name",
+    **PRIVATE_BUILD,
     "load_balancer.internal": True,
     "environment.vpc_range": "172.20.4.0/24",
     "environment.permissions_boundary": "team/boundary",
@@ -139,7 +149,7 @@ GUARDS_NINE = {
     "raft.bootstrap_port": 2382,
     "raft.recovery_port": 2381,
     "raft.secret": "nine/etcd",
-    "build.repository": "https://github.com/owner/name",
+    **PRIVATE_BUILD,
     "notifications.email": "someone@example.com",
     "schedule.enabled": True,
     "alarms.own": OWN["alarms.own"],

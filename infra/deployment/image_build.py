@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import cast
 from urllib.parse import urlsplit
 
 from aws_cdk import Aws, Duration, RemovalPolicy
@@ -10,53 +11,26 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_logs as logs
 from constructs import Construct
 
-from infra.permissions.grants import Arns, allow
+from infra.deployment.buildspec import make_buildspec
+from infra.permissions.grants import Arns, allow, to_decrypt
 from infra.permissions.roles import accept, exact_role
 from quorumshift.config import Configuration
+from quorumshift.config.deployment import Build
 from quorumshift.config.keys import ARM64, X86_64
 from quorumshift.names import Names
 
-# The tag is the commit that was checked out. If its image exists already, nothing is built or
-# pushed, so a tag never moves. If two builds run at once, the repository accepts only the first
-# image, because its tags are immutable. The digest behind the tag is what gets deployed.
-_DIGEST = (
-    'aws ecr describe-images --repository-name "$REPOSITORY" --image-ids "imageTag=${IMAGE##*:}"'
-    " --query 'imageDetails[0].imageDigest' --output text"
-)
-_BUILDSPEC = {
-    "version": "0.2",
-    "env": {"exported-variables": ["IMAGE", "IMAGE_DIGEST"]},
-    "phases": {
-        "pre_build": {
-            "on-failure": "ABORT",
-            "commands": [
-                'export IMAGE="$REGISTRY/$REPOSITORY:$CODEBUILD_RESOLVED_SOURCE_VERSION"',
-                "aws ecr get-login-password"
-                ' | docker login --username AWS --password-stdin "$REGISTRY"',
-            ],
-        },
-        "build": {
-            "on-failure": "ABORT",
-            "commands": [
-                f'if {_DIGEST} 2>/dev/null; then echo "$IMAGE was built before";'
-                ' else docker build --file "$DOCKERFILE" --tag "$IMAGE" . '
-                f'&& {{ docker push "$IMAGE" || {_DIGEST}; }}; fi',
-            ],
-        },
-        "post_build": {
-            "on-failure": "ABORT",
-            "commands": [
-                f'IMAGE_DIGEST="$({_DIGEST})" && export IMAGE_DIGEST',
-                'echo "image $IMAGE has the digest $IMAGE_DIGEST"',
-            ],
-        },
-    },
-}
 _MACHINES = {
     X86_64: codebuild.LinuxBuildImage.STANDARD_7_0,
     ARM64: codebuild.LinuxArmBuildImage.AMAZON_LINUX_2023_STANDARD_3_0,
 }
 """Architecture → build image: Docker builds for the processor that it runs on."""
+_SIZES = {
+    "small": codebuild.ComputeType.SMALL,
+    "medium": codebuild.ComputeType.MEDIUM,
+    "large": codebuild.ComputeType.LARGE,
+    "xlarge": codebuild.ComputeType.X_LARGE,
+    "2xlarge": codebuild.ComputeType.X2_LARGE,
+}
 
 
 def registry() -> str:
@@ -71,8 +45,10 @@ class ImageBuild(Construct):
         self, scope: Construct, configuration: Configuration, names: Names, arns: Arns
     ) -> None:
         super().__init__(scope, "Build")
-        owner, repository = urlsplit(configuration.build.repository).path.strip("/").split("/")
-        group = f"/aws/codebuild/{names.project}"
+        build = configuration.build
+        architecture = configuration.service.architecture
+        owner, repository = urlsplit(build.repository).path.strip("/").split("/")
+        group = names.build_log_group
         log_group = logs.LogGroup(
             self,
             "Logs",
@@ -85,38 +61,44 @@ class ImageBuild(Construct):
             "Project",
             project_name=names.project,
             description=f"Builds the image of {names.service} from one commit",
-            role=self._role(arns, group),
+            role=self._role(arns, group, build),
             source=codebuild.Source.git_hub(
                 owner=owner,
                 repo=repository.removesuffix(".git"),
-                branch_or_ref=configuration.build.branch,
-                report_build_status=False,  # without credentials, as the repository is public
+                branch_or_ref=build.branch,
+                fetch_submodules=build.submodules or None,
+                report_build_status=False,  # it would need write access to the repository
             ),
             environment=codebuild.BuildEnvironment(
-                build_image=_MACHINES[configuration.service.architecture], privileged=True
+                build_image=_MACHINES[architecture],
+                compute_type=_SIZES.get(build.size),
+                privileged=True,
             ),
             environment_variables={
                 name: codebuild.BuildEnvironmentVariable(value=value)
                 for name, value in {
                     "REGISTRY": registry(),
                     "REPOSITORY": names.repository,
-                    "DOCKERFILE": configuration.build.dockerfile,
                 }.items()
             },
-            build_spec=codebuild.BuildSpec.from_object(_BUILDSPEC),
+            build_spec=codebuild.BuildSpec.from_object(make_buildspec(build, architecture)),
             timeout=Duration.hours(1),
             grant_report_group_permissions=False,
             logging=codebuild.LoggingOptions(
                 cloud_watch=codebuild.CloudWatchLoggingOptions(log_group=log_group)
             ),
         )
+        if build.connection:  # the CDK has no property for it (aws/aws-cdk#31236)
+            resource = cast("codebuild.CfnProject", project.node.default_child)
+            auth = {"Type": "CODECONNECTIONS", "Resource": build.connection}
+            resource.add_property_override("Source.Auth", auth)
         accept(
             project,
             "CB4",
             "the project has no artifacts or caches to encrypt, and pushes its images to ECR",
         )
 
-    def _role(self, arns: Arns, group: str) -> iam.IRole:
+    def _role(self, arns: Arns, group: str, build: Build) -> iam.IRole:
         statements = [
             allow(f"ecr:{verb}", arns.repository())
             for verb in (
@@ -135,6 +117,10 @@ class ImageBuild(Construct):
             allow(f"logs:{verb}", arns.log_streams(group))
             for verb in ("CreateLogStream", "PutLogEvents")
         ]
+        statements += [allow(action, build.connection) for action in build.connection_actions]
+        if build.docker_hub_secret:
+            secret = arns.secret(build.docker_hub_secret)
+            statements += [allow("secretsmanager:GetSecretValue", secret), to_decrypt(secret)]
         return exact_role(
             self,
             "Role",

@@ -19,7 +19,14 @@ from quorumshift.config.settings import bootstrap_table, evidence_group, owner_t
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
 from quorumshift.domain.deployment.marks import TAG as SUSPENDED_TAG
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
-from quorumshift.function_specs import READ_DEPLOY, READ_OWNER, TAG_A_TASK, WRITE_OWNER, action_of
+from quorumshift.function_specs import (
+    READ_BUILD_LOG,
+    READ_DEPLOY,
+    READ_OWNER,
+    TAG_A_TASK,
+    WRITE_OWNER,
+    action_of,
+)
 from quorumshift.names import Names
 
 _CHECKED_BY_SCALING = {
@@ -220,6 +227,7 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "codebuild:ListBuildsForProject": [arns.project()],
         "codebuild:StartBuild": [arns.project()],
         "codebuild:StopBuild": [arns.project()],
+        READ_BUILD_LOG: [arns.log_streams(arns.names.build_log_group)],
         "dynamodb:GetItem": [arns.bootstrap_table()],
         "dynamodb:PutItem": [arns.bootstrap_table()],
         READ_OWNER: [owner],

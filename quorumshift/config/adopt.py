@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import SECRET, VARIABLE, X86_64, check_secret, key, keyword
+from quorumshift.config.keys import SECRET, VARIABLE, check_secret, key, keyword
 from quorumshift.config.service import INCLUDED_DISK_GIB
 
 if TYPE_CHECKING:
@@ -321,14 +321,11 @@ def _check_tasks(configuration: Configuration, origin: Origin) -> None:
         )
     service, discovery = configuration.service, configuration.discovery
     revision = "the service's current task definition is used"
-    # The processor also says which image to build.
-    foreign = service.architecture != X86_64 and not configuration.build.repository
     for name, given, why in (
         ("service.command", service.command, revision),
         ("service.health_command", service.health_command, revision),
         ("service.kms_key_variable", service.kms_key_variable, revision),
         ("service.disk_gib", service.disk_gib != INCLUDED_DISK_GIB, revision),
-        ("service.architecture", foreign, f"{revision} and [build] is not configured"),
         (
             "discovery.cloud_map",
             discovery.cloud_map,

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import functools
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config import choices
 from quorumshift.config.checks import analysis_minutes
 from quorumshift.config.cron import check_cron
-from quorumshift.config.keys import OPTIONAL_SECRET, key, keyword, one_of
+from quorumshift.config.keys import OPTIONAL_SECRET, VARIABLE, key, keyword, one_of
 from quorumshift.config.schema import spelled_as
+from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.approval import APPROVALS
 from quorumshift.domain.deployment.strategy import DAY_MINUTES, minutes_in_all
 from quorumshift.domain.request.freeze import clean_freeze, parse_freeze
@@ -21,6 +23,8 @@ if TYPE_CHECKING:
     from quorumshift.config.schema import Origin
 
 
+_MAX_BUILD_ARGS_BYTES = 4096
+"""Keeps the inline buildspec small."""
 PREDEFINED_CONFIGS = tuple(
     f"CodeDeployDefault.ECS{name}"
     for name in (
@@ -295,7 +299,7 @@ class Images:
 class Build:
     """``[build]``: an optional CodeBuild project that builds a Git commit for
     ``service.architecture``, and tags the image with the commit hash. A build times out after an
-    hour. The ECR repository must have tag immutability turned on."""
+    hour. The ECR repository must have tag immutability turned on. See docs/reference/builds.md."""
 
     repository: str = key(
         "",
@@ -307,7 +311,48 @@ class Build:
     branch: str = key("release", pattern=r"[A-Za-z0-9_./-]{1,100}", allowed="a branch name")
     """The branch that's built when you start a build manually in CodeBuild."""
     dockerfile: str = key("Dockerfile", pattern=r"[A-Za-z0-9_./-]{1,200}", allowed="a path")
-    """The path to the Dockerfile within the repository."""
+    """The path to the Dockerfile from the repository's root, even if you set ``context``."""
+    context: str = keyword(
+        ".",
+        pattern=r"(?!/|(.*/)?\.\.(/|$))[^\\\n]{1,200}",
+        allowed="a relative path inside the repository, with forward slashes",
+    )
+    """The folder that Docker uses as the build context."""
+    target: str = keyword(
+        "", pattern=r"|[A-Za-z][A-Za-z0-9_.-]{0,127}", allowed="a stage name, or empty"
+    )
+    """The stage of a multi-stage Dockerfile to build. The default is the last stage."""
+    args: Mapping[str, str] = keyword({}, names=VARIABLE, verbatim=True)
+    """Build arguments, for example ``{PROFILE = "release"}``. Values are passed exactly as written.
+    Arguments that look like secrets are rejected unless ``service.not_secret`` lists them."""
+    submodules: bool = keyword(False)
+    """Also checks out the repository's Git submodules."""
+    connection: str = keyword(
+        "",
+        pattern=r"|arn:aws[a-z-]*:(codeconnections|codestar-connections):[a-z0-9-]+:\d{12}"
+        r":connection/[A-Za-z0-9-]+",
+        allowed="the ARN of a connection in AWS CodeConnections, or empty",
+    )
+    """The GitHub connection that CodeBuild uses to clone a private repository."""
+    docker_hub_secret: str = keyword("", **OPTIONAL_SECRET)
+    """A JSON secret with the ``username`` and ``password`` that the build uses to sign in to Docker
+    Hub, which throttles anonymous pulls."""
+    size: str = keyword(
+        "",
+        pattern="|small|medium|large|xlarge|2xlarge",
+        allowed="small, medium, large, xlarge or 2xlarge, or empty",
+    )
+    """The CodeBuild compute type. The default is ``small`` for x86_64 and ``large`` for arm64."""
+
+    @property
+    def connection_actions(self) -> list[str]:
+        """The IAM actions that using ``connection`` requires. Their prefix must match the ARN,
+        which may have the service's former name (aws/aws-cdk#31236 and #38504)."""
+        if not self.connection:
+            return []
+        service = self.connection.split(":")[2]
+        verbs = ("GetConnection", "GetConnectionToken", "UseConnection")
+        return [f"{service}:{verb}" for verb in verbs]
 
 
 @dataclass(frozen=True, slots=True)
@@ -353,6 +398,26 @@ def check(configuration: Configuration, origin: Origin) -> None:
     _check_zones(configuration, origin)
     _check_alarms(configuration, origin)
     _check_deadline(configuration, origin)
+    _check_build_args(configuration, origin)
+
+
+def _check_build_args(configuration: Configuration, origin: Origin) -> None:
+    args = configuration.build.args
+    for name, value in args.items():
+        if looks_secret(name, value) and name not in configuration.service.not_secret:
+            origin.refuse(
+                f"build.args.{name}",
+                "looks like a secret, and build arguments are visible in the image and the build "
+                "log. Build the image in your own CI instead (see `quorumshift manual builds`). If "
+                "it is not a secret, add it to service.not_secret",
+            )
+    size = sum(len(f"{name}={value}".encode()) for name, value in args.items())
+    if size > _MAX_BUILD_ARGS_BYTES:
+        origin.refuse(
+            "build.args",
+            f"can total at most {_MAX_BUILD_ARGS_BYTES:,} bytes, but has {size:,}. Move long "
+            "values to a file in the repository",
+        )
 
 
 def _check_zones(configuration: Configuration, origin: Origin) -> None:

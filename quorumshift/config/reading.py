@@ -18,7 +18,7 @@ from typing import Any
 
 from quorumshift.config import adopt, checks, deployment, raft, service
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.keys import OwnKeys, keys_of, rule_of
+from quorumshift.config.keys import X86_64, OwnKeys, keys_of, rule_of
 from quorumshift.config.raft import Raft
 from quorumshift.config.schema import (
     SELECTORS,
@@ -112,6 +112,12 @@ def as_stored(configuration: Configuration) -> str:
         for name in ("when", "command"):
             if not check[name]:  # the 0.4.0 CLI rejects a stored configuration with an unknown key
                 del check[name]
+    for name, default in _plain(deployment.Build()).items():
+        if name not in ("repository", "branch", "dockerfile") and tables["build"][name] == default:
+            del tables["build"][name]  # 0.4.0 would refuse it
+    if configuration.adopt.service and not configuration.build.repository:
+        # It has no effect here, and CLIs up to 0.6.0 reject any other value.
+        tables["service"]["architecture"] = X86_64
     return json.dumps({KEY: FORMAT, **tables}, separators=(",", ":"))
 
 

@@ -143,7 +143,8 @@ class Service:
     not_secret: tuple[str, ...] = keyword(
         (), pattern=r"[^=]+", allowed="an environment variable name"
     )
-    """The variables in ``environment`` to accept even though they look like secrets."""
+    """The variables in ``environment`` or ``build.args`` to accept even though they look like
+    secrets."""
     secrets: Mapping[str, str] = key({}, names=VARIABLE, **_NAME)
     """Secrets for the stack to generate, as a map from environment variable to secret name. For
     example, ``{JWT_SECRET = "jwt"}`` creates the secret ``<name>/jwt`` and passes it to the

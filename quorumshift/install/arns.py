@@ -63,7 +63,7 @@ class GuardArns:
         groups = sorted({spec.log_group(names) for spec in self._specs.values()})
         groups += [evidence_group(names.store), f"/aws/vendedlogs/states/{names.root}"]
         if self._configuration.build.repository:
-            groups.append(f"/aws/codebuild/{names.project}")
+            groups.append(names.build_log_group)
         return self.of("logs", "log-group:{}", *groups)
 
     def machines(self) -> list[str]:

@@ -83,6 +83,8 @@ class Policies:
         yield allow("s3:GetObject", arns.packages("{}/*"))
         yield allow("s3:*", arns.snapshots())
         yield allow("codebuild:*", arns.project())
+        if (build := self.configuration.build).connection:
+            yield allow(" ".join(build.connection_actions), [build.connection])
         yield from self._upload_key("kms:Decrypt")
         yield allow(MANAGE, arns.of("kms", "key/{}", *self._looked_up.keys))
         yield from self._security_groups()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
@@ -164,11 +165,19 @@ def as_text(document: Document) -> str:
     lines = folded("", titled(document)) if document.get("summary") else [title(document)]
     cause = shown_cause(document, document["cause"])
     rows = {"execution": document["execution"], "cause": cause, **facts(document)}
-    lines += [row for name, text in rows.items() for row in folded(f"  {name:<11}", text) if text]
+    lines += [row for name, text in rows.items() if text for row in _fold_row(name, text)]
     for check in document["checks"]:
         label = f"  {check['name']:<22} {pass_or_fail(check['passed']):<5}"
         lines += folded(label, str(check["reason"]))
     return "\n".join(lines)
+
+
+def _fold_row(name: str, text: str) -> list[str]:
+    """Wrap a row's text. Lines that quote a log start with a bar, and stay separate."""
+    label = f"  {name:<11}"
+    first, *others = re.split(r"\n(\| .*)", str(text))
+    indented = [row for part in others for row in folded(" " * len(label), part.lstrip())]
+    return folded(label, first) + indented
 
 
 def failure_of(execution: Execution, place: Position) -> Failure:

@@ -89,6 +89,13 @@ EXAMPLES = {
     r"images\.allow": (["ghcr.io/owner/name", "localhost:5000/*"], ["nginx", "library/nginx"]),
     r"build\.repository": (["https://github.com/shop/orders"], ["shop/orders"]),
     r"build\.(branch|dockerfile)": (["server/v1.2"], ["a; b"]),
+    r"build\.context": ([".", "./a b/", "..a"], ["", "/a", "..", "a/../..", "a\\b"]),
+    r"build\.target": (["run-time.2"], ["--push", "a b"]),
+    r"build\.size": (["small", "2xlarge"], ["huge"]),
+    r"build\.connection": (
+        [arn(name, f"connection/{ID}") for name in ("codeconnections", "codestar-connections")],
+        [arn("codeconnections", "connection/*"), SECRET],
+    ),
     r"github\.repository": (["shop/orders", "shop@1/orders@2"], ["shop/*"]),
     r"github\.environment": (["eu: Köln/1"], ["prod*", "prod?", "${a}"]),
 }

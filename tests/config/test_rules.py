@@ -101,7 +101,6 @@ LAUNCHED = {
         (ADOPTED | {"service.kms_key_variable": "KEY"}, "current task definition is used"),
         ({"service.kms_key_variable": "A", "service.environment.A": "b"}, "is set automatically"),
         (ADOPTED | {"service.disk_gib": 21}, "current task definition is used"),
-        (ADOPTED | {"service.architecture": "arm64"}, "[build] is not configured"),
         (ADOPTED | {"discovery.cloud_map": "a.internal"}, "you manage the service's Cloud Map"),
         (ADOPTED | {"discovery.list_tasks": True}, "you manage the task role's"),
         ({"load_balancer.grpc": True}, "only from HTTPS listeners"),

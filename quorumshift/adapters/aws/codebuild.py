@@ -10,8 +10,10 @@ from typing import TYPE_CHECKING, Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.log_tail import read_log_tail
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
 from quorumshift.domain.messages.console import build_page
+from quorumshift.domain.messages.log_excerpt import keep_last_lines
 from quorumshift.domain.request.builds import BuildStatus
 
 if TYPE_CHECKING:
@@ -21,7 +23,7 @@ _RUNNING = "IN_PROGRESS"
 _MARK = "EXECUTION_MARK"
 """The variable of a build that names the execution that waits for it."""
 _DIGEST = "IMAGE_DIGEST"
-"""The variable that the buildspec exports (infra/deployment/image_build.py)."""
+"""The variable that the buildspec exports (infra/deployment/buildspec.py)."""
 _AT_ONCE = 100
 """The most builds that one call of BatchGetBuilds takes."""
 _NEWEST = 500
@@ -35,10 +37,12 @@ _ENDED = {
 
 class CodeBuilds:
     """Implements ``ports.Builds``. The project's buildspec pushes the image to ``repository`` (a
-    URI) with the commit as its tag, and exports the image's digest."""
+    URI), and exports the image's digest. ``logs`` is the CloudWatch Logs client for quoting a
+    failed build's output."""
 
-    def __init__(self, codebuild: Any, project: str, repository: str) -> None:
+    def __init__(self, codebuild: Any, project: str, repository: str, logs: Any = None) -> None:
         self._codebuild = codebuild
+        self._logs = logs
         self._project = project
         self._repository = repository
 
@@ -79,7 +83,18 @@ class CodeBuilds:
             phase=phase or str(found[0].get("currentPhase") or status),
             said=": ".join(part for part in (_ENDED.get(status), said) if part) or status,
             log=_log(found[0]),
+            log_tail="" if status in (_RUNNING, "SUCCEEDED") else self._read_output(found[0]),
         )
+
+    def _read_output(self, build: Mapping[str, Any]) -> str:
+        """Return the end of the commands' output, without CodeBuild's own progress lines."""
+        location = build.get("logs") or {}
+        group, stream = location.get("groupName"), location.get("streamName")
+        if self._logs is None or not group or not stream:
+            return ""
+        tail = read_log_tail(self._logs, group, stream, max_lines=60, max_characters=20_000)
+        lines = [line for line in tail.splitlines() if not line.startswith("[Container] ")]
+        return keep_last_lines(lines[-25:], max_characters=2000)
 
     def stop(self, mark: str) -> str | None:
         """Stop the build that ``mark`` started, if it still runs, and return its id.

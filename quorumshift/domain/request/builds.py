@@ -19,6 +19,7 @@ class BuildStatus:
     ``phase``: the phase that it is in, or in which it failed.
     ``said``: why it failed.
     ``log``: a link to its log.
+    ``log_tail``: the last lines of its output, if it has failed.
     """
 
     id: str
@@ -29,6 +30,7 @@ class BuildStatus:
     phase: str
     said: str
     log: str
+    log_tail: str = ""
 
 
 def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
@@ -62,7 +64,11 @@ def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
 
 
 def _failed(build: BuildStatus, why: str) -> BuildFailed:
+    # The bars keep the lines apart where a message is shown as one paragraph.
+    quoted = "".join(f"| {line}\n" for line in build.log_tail.splitlines())
+    output = f"Its output ends with:\n{quoted}" if quoted else ""
+    where = f"at {build.log}" if build.log else "in the CodeBuild console"
     return BuildFailed(
-        f"build {build.id} did not produce an image (phase {build.phase}): {why.rstrip('.')}. See "
-        f"the build log {f'at {build.log}' if build.log else 'in the CodeBuild console'}"
+        f"build {build.id} did not produce an image (phase {build.phase}): {why.rstrip('.')}. "
+        f"{output}See the build log {where}"
     )

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from quorumshift.config.keys import MANAGED
 from quorumshift.function_specs import (
     LOCK_TASKS,
+    READ_BUILD_LOG,
     READ_INSTANCES,
     READ_TASKS,
     RESUME_SCALING,
@@ -169,7 +170,7 @@ def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
     extra: dict[str, tuple[str, ...]] = defaultdict(tuple)
     if configuration.build.repository:
         extra["StartBuild"] = ("codebuild:BatchGetProjects", "codebuild:StartBuild")
-        extra["PollBuild"] = ("codebuild:BatchGetBuilds",)
+        extra["PollBuild"] = ("codebuild:BatchGetBuilds", READ_BUILD_LOG)
         verbs = ("BatchGetBuilds", "ListBuildsForProject", "StopBuild")
         extra["NotifyFailed"] = tuple(f"codebuild:{verb}" for verb in verbs)
     if configuration.adopt.service:  # it may have host or bridge networking

@@ -9,6 +9,7 @@ import pytest
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.domain.errors import BuildFailed, InvalidRequest, Transient
+from quorumshift.domain.request.builds import judge
 from quorumshift.domain.request.request import Source
 from tests.adapters.aws.api import Api, build_environment, refusal
 
@@ -144,3 +145,27 @@ def test_a_running_build_tells_its_phase() -> None:
     assert (seen.running, seen.phase) == (True, "BUILD")
     with pytest.raises(BuildFailed, match="build b was not found"):
         builds(batch_get_builds={"builds": []})[0].describe("b")
+
+
+def describe_failure(log_response):
+    build = ended(
+        "FAILED", ("BUILD", "FAILED", "exit 2"), logs={"groupName": "g", "streamName": "s"}
+    )
+    codebuild = Api("codebuild", batch_get_builds={"builds": [build]})
+    logs = Api("logs", get_log_events=log_response)
+    with pytest.raises(BuildFailed) as failure:
+        judge(CodeBuilds(codebuild, "p", "r", logs).describe("p:1"), SOURCE.commit, 0, 3600)
+    return str(failure.value)
+
+
+def test_a_failed_build_quotes_its_output_without_codebuilds_own_lines():
+    lines = [*["x" * 300] * 50, "cc: not found", *["[Container] 2027/01/01 Phase complete"] * 9]
+    message = describe_failure({"events": [{"message": f"{line}\n"} for line in lines]})
+    assert "\n| cc: not found\nSee the build log" in message
+    assert len(message) < 2500
+
+
+def test_an_unreadable_log_does_not_hide_the_failure():
+    message = describe_failure(refusal("AccessDeniedException"))
+    assert "exit 2" in message
+    assert "logs:GetLogEvents was denied" in message

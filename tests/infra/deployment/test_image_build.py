@@ -1,19 +1,23 @@
 """The buildspec, run by a real shell: what it pushes, and what it tells.
 
 ``aws`` and ``docker`` are programs of the test's own that keep a repository in a folder, whose tags
-are immutable.
+are immutable. ``tests/images`` uses a real builder and registry.
 """
 
 from __future__ import annotations
 
 import json
 import os
-import subprocess
 from pathlib import Path
 
 import pytest
 
-from tests.infra.template import Template
+from infra.deployment.buildspec import make_buildspec
+from quorumshift.config import load
+from quorumshift.config.deployment import Build
+from tests.images.buildspec_runner import run_buildspec
+from tests.infra.template import Template, merged
+from tests.synthesized import ETCD, GUARDS_NINE, OF_AN_ACCOUNT, ROLLING, ROOT, synthesized
 
 COMMIT = "0a1b2c3d" * 5
 FIRST, SECOND = f"sha256:{'1' * 64}", f"sha256:{'2' * 64}"
@@ -27,7 +31,9 @@ esac
 DOCKER = """#!/bin/sh
 case "$1" in
 login) cat >/dev/null ;;
-build) echo "$@" >>"$TAGS/../built" ;;
+build) echo >>"$TAGS/../built"; printf '%s\\0' "$@" >"$TAGS/../arguments" ;;
+pull) test -e "$TAGS/${3##*:}" ;;
+image) echo "${INSPECTED-amd64:}" ;;
 push)
     if [ -n "$ANOTHER" ]; then echo "$ANOTHER" >"$TAGS/${2##*:}"; fi
     if [ -n "$REFUSED" ] || [ -e "$TAGS/${2##*:}" ]; then echo refused >&2; exit 1; fi
@@ -43,7 +49,7 @@ class Building:
 
     def __init__(self, folder: Path, template: Template) -> None:
         project = template.one("AWS::CodeBuild::Project")
-        self.phases = json.loads(template.text(project["Source"]["BuildSpec"]))["phases"]
+        self.buildspec = json.loads(template.text(project["Source"]["BuildSpec"]))
         self.folder, self.tags = folder, folder / "tags"
         self.tags.mkdir()
         for name, text in (("aws", AWS), ("docker", DOCKER)):
@@ -51,30 +57,19 @@ class Building:
             (folder / name).chmod(0o755)
 
     def run(self, **more: str) -> tuple[int, str]:
-        """Exit code, and the exported digest. All commands share one shell, and the first that
-        fails ends the build, as in CodeBuild (buildspec version 0.2, ``on-failure: ABORT``)."""
-        commands = [each for phase in self.phases.values() for each in phase["commands"]]
-        script = "\n".join(f"{{ {each}\n}} || exit 1" for each in commands)
-        told = self.folder / "told"
-        told.unlink(missing_ok=True)
+        """Return the exit code and the exported digest."""
         environment = {
             "PATH": f"{self.folder}:{os.environ['PATH']}",
             "TAGS": str(self.tags),
             "OURS": FIRST,
             "REGISTRY": "r.example",
             "REPOSITORY": "sample",
-            "DOCKERFILE": "Dockerfile",
             "CODEBUILD_RESOLVED_SOURCE_VERSION": COMMIT,
             **more,
         }
-        tell = f"\nsh -c 'printf %s \"$IMAGE_DIGEST\"' > {told}\n"
-        done = subprocess.run(
-            ["sh", "-c", script + tell],
-            env=environment,
-            capture_output=True,
-            check=False,
-        )
-        return done.returncode, told.read_text() if told.exists() else ""
+        secrets = {"ci/hub:username": "team", "ci/hub:password": "hunter2"}
+        self.result = run_buildspec(self.buildspec, environment, self.folder, secrets)
+        return 1 if self.result.error else 0, self.result.digest
 
     @property
     def built(self) -> int:
@@ -104,3 +99,77 @@ def test_two_builds_at_once_report_the_same_image(building: Building) -> None:
 def test_a_push_that_fails_fails_the_build(building: Building) -> None:
     assert building.run(REFUSED="yes") == (1, "")
     assert building.built == 1
+
+
+def test_losing_the_push_to_a_build_with_other_settings_fails_the_build(building):
+    assert building.run(ANOTHER=SECOND, INSPECTED="arm64:") == (1, "")
+
+
+@pytest.mark.parametrize("inspected", ["arm64:", "amd64:0123456789ab", ""])
+def test_an_image_with_other_or_unreadable_settings_is_not_reused(building, inspected):
+    (building.tags / COMMIT).write_text(SECOND)
+    assert building.run(INSPECTED=inspected) == (0, FIRST)
+    assert building.run(INSPECTED=inspected) == (0, FIRST)
+    assert building.built == 1
+
+
+@pytest.mark.parametrize("name", ["etcd", "snaketron"])
+@pytest.mark.parametrize("architecture", ["x86_64", "arm64"])
+def test_a_configuration_from_0_6_0_keeps_its_tags(building, name, architecture):
+    build = load(ROOT / f"tests/releases/0.6.0/{name}.toml").build
+    building.buildspec = make_buildspec(build, architecture)
+    building.run()
+    assert building.result.tag == COMMIT
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("changed", "architecture", "builds"),
+    [
+        ({"args": {"A": "1", "B": "3"}}, "x86_64", 2),
+        ({"target": "test"}, "x86_64", 2),
+        ({"context": "server"}, "x86_64", 2),
+        ({"dockerfile": "other"}, "x86_64", 2),
+        ({"submodules": True}, "x86_64", 2),
+        ({}, "arm64", 2),
+        ({"args": {"B": "2", "A": "1"}, "context": "./"}, "x86_64", 1),
+        ({"size": "large", "docker_hub_secret": "ci/hub"}, "x86_64", 1),
+    ],
+)
+def test_only_settings_that_affect_the_image_rebuild_it(building, changed, architecture, builds):
+    settings = {"args": {"A": "1", "B": "2"}}
+    building.buildspec = make_buildspec(Build(**settings), "x86_64")
+    building.run()
+    building.buildspec = make_buildspec(Build(**settings | changed), architecture)
+    assert building.run() == (0, FIRST)
+    assert building.built == builds
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("file", "keys"), [(ETCD, OF_AN_ACCOUNT), (ROLLING, GUARDS_NINE)])
+def test_every_key_reaches_the_project_its_role_or_docker(tmp_path, file, keys):
+    template = Template(merged(synthesized(file, keys)))
+    project, connection = template.one("AWS::CodeBuild::Project"), keys["build.connection"]
+    assert project["Source"]["Auth"] == {"Type": "CODECONNECTIONS", "Resource": connection}
+    assert project["Source"]["GitSubmodulesConfig"] == {"FetchSubmodules": True}
+    assert project["Environment"]["ComputeType"] == "BUILD_GENERAL1_MEDIUM"
+    granted = template.granted(template.target(project["ServiceRole"]))
+    assert granted["codeconnections:GetConnectionToken"] == [connection]
+    (secret,) = granted["secretsmanager:GetSecretValue"]
+    assert secret.endswith(":secret:ci/hub-??????")
+
+    functions = template.of("AWS::Lambda::Function").values()
+    (poll,) = (one for one in functions if "poll_build" in one["Handler"])
+    readable = template.granted(template.target(poll["Role"]))["logs:GetLogEvents"]
+    assert any(arn.endswith(f"/aws/codebuild/{project['Name']}:*") for arn in readable)
+
+    building = Building(tmp_path, template)
+    assert building.run() == (0, FIRST)
+    assert "hunter2" not in building.result.log
+    assert (tmp_path / "arguments").read_text().split("\0")[4:-1] == [
+        "--file=./Dockerfile",
+        "--target=runtime",
+        "--build-arg=EMPTY=",
+        f"--build-arg=TEXT={keys['build.args']['TEXT']}",
+        "./-it's $here",
+    ]

@@ -179,6 +179,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "codedeploy:StopDeployment": _STOPS,
         "ecs:UpdateService": _SCALES,
     },
+    "PollBuild": {"logs:GetLogEvents": "quotes the log of a failed build"},
     "Observe": {"codedeploy:BatchGetDeployments": _ANOTHER, "logs:GetLogEvents": _HOOKED},
     "Act": {"codedeploy:BatchGetDeployments": _WHOSE, "codedeploy:GetDeploymentTarget": _WHOSE},
     "Plan": {"sns:Publish": _WAITS},

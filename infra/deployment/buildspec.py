@@ -1,0 +1,117 @@
+"""Writes the buildspec that builds a commit and pushes its image.
+
+A tag never moves. An image is tagged with its commit, or with ``<commit>-<fingerprint>``, where
+the fingerprint is a hash of the settings that affect the image. If the tag exists already, nothing
+is built. The digest behind the tag is what gets deployed.
+
+Each command is one line, and the commands share only exported variables.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import json
+import posixpath
+from typing import Any
+
+from quorumshift.config.deployment import Build
+from quorumshift.config.keys import ARM64, X86_64
+
+_LABEL = "quorumshift.build"
+_DOCKER_ARCHITECTURES = {X86_64: "amd64", ARM64: "arm64"}
+_PRINT_DIGEST = (
+    'aws ecr describe-images --repository-name "$REPOSITORY" --image-ids "imageTag=${IMAGE##*:}"'
+    " --query 'imageDetails[0].imageDigest' --output text"
+)
+_IMAGE_EXISTS = f"{_PRINT_DIGEST} >/dev/null 2>&1"
+_LOG_IN_TO_ECR = (
+    'aws ecr get-login-password | docker login --username AWS --password-stdin "$REGISTRY"'
+)
+_LOG_IN_TO_DOCKER_HUB = (
+    'printf %s "$DOCKER_HUB_PASSWORD"'
+    ' | docker login --username="$DOCKER_HUB_USERNAME" --password-stdin'
+)
+
+
+def make_buildspec(build: Build, architecture: str) -> dict[str, Any]:
+    """Return the buildspec. The project must set ``REGISTRY`` and ``REPOSITORY``."""
+    options = _list_docker_options(build)
+    settings = json.dumps([architecture, build.submodules, options])
+    fingerprint = hashlib.sha256(settings.encode()).hexdigest()[:12]
+    image_matches = _compare_image(architecture, fingerprint)
+
+    choose_tag = f'export IMAGE="$IMAGE-{fingerprint}"'
+    if _prefers_commit_tag(build):
+        choose_tag = f"if {_IMAGE_EXISTS} && ! {image_matches}; then {choose_tag}; fi"
+
+    environment: dict[str, Any] = {"exported-variables": ["IMAGE", "IMAGE_DIGEST"]}
+    logins = [_LOG_IN_TO_ECR]
+    if build.docker_hub_secret:
+        logins.append(_LOG_IN_TO_DOCKER_HUB)
+        environment["secrets-manager"] = {
+            "DOCKER_HUB_USERNAME": f"{build.docker_hub_secret}:username",
+            "DOCKER_HUB_PASSWORD": f"{build.docker_hub_secret}:password",
+        }
+    phases = {
+        "pre_build": [
+            *logins,
+            'export IMAGE="$REGISTRY/$REPOSITORY:$CODEBUILD_RESOLVED_SOURCE_VERSION"',
+            choose_tag,
+            f'if {_IMAGE_EXISTS}; then export REUSE=true; echo "$IMAGE was built before";'
+            " else export REUSE=false; fi",
+            f"export OPTIONS={_encode([f'--label={_LABEL}={fingerprint}', *options])}",
+        ],
+        "build": [
+            '$REUSE || echo "$OPTIONS" | base64 -d | xargs -0 docker build --tag "$IMAGE"',
+            # If two builds run at once, the repository accepts only the first push.
+            f'$REUSE || docker push "$IMAGE" || {image_matches}',
+        ],
+        "post_build": [
+            f'IMAGE_DIGEST="$({_PRINT_DIGEST})" && export IMAGE_DIGEST',
+            'echo "image $IMAGE has the digest $IMAGE_DIGEST"',
+        ],
+    }
+    return {
+        "version": "0.2",
+        "env": environment,
+        "phases": {
+            name: {"on-failure": "ABORT", "commands": commands} for name, commands in phases.items()
+        },
+    }
+
+
+def _list_docker_options(build: Build) -> list[str]:
+    options = [f"--file={_as_local_path(build.dockerfile)}"]
+    if build.target:
+        options.append(f"--target={build.target}")
+    options += [f"--build-arg={name}={value}" for name, value in sorted(build.args.items())]
+    return [*options, _as_local_path(build.context)]
+
+
+def _as_local_path(path: str) -> str:
+    """Start a path with ``./``, so that Docker can't mistake it for an option or a Git URL."""
+    return posixpath.join(".", posixpath.normpath(path))
+
+
+def _encode(arguments: list[str]) -> str:
+    """Encode arguments for ``base64 -d | xargs -0``. Shell quoting wouldn't be enough, because
+    CloudFormation would still expand ``{{resolve:...}}`` in a value."""
+    return base64.b64encode("\0".join(arguments).encode()).decode()
+
+
+def _prefers_commit_tag(build: Build) -> bool:
+    """Whether 0.6.0 supported these settings. Users' scripts rely on its plain commit tags."""
+    has_context = posixpath.normpath(build.context) != "."
+    return not (has_context or build.target or build.args or build.submodules)
+
+
+def _compare_image(architecture: str, fingerprint: str) -> str:
+    """Return a command that succeeds if the registry's ``$IMAGE`` was built with these settings.
+    An image from 0.6.0 or from another tool has no label, so only its architecture is compared."""
+    template = '{{.Architecture}}:{{index .Config.Labels "' + _LABEL + '"}}'
+    expected = f"{_DOCKER_ARCHITECTURES[architecture]}:({fingerprint})?"
+    return (
+        f"""{{ docker pull --quiet "$IMAGE" && docker image inspect --format '{template}'"""
+        f""" "$IMAGE" | grep -Eqx '{expected}'; }}"""
+    )

@@ -1,0 +1,51 @@
+"""The ``[build]`` table."""
+
+import json
+
+import pytest
+
+from quorumshift.config import load
+from quorumshift.config.drift import Drift
+from quorumshift.config.reading import as_stored, from_stored
+from tests.config.files import refusal
+from tests.synthesized import ETCD, PRIVATE_BUILD, ROLLING
+
+
+def test_unset_keys_are_not_stored_because_old_clis_reject_them():
+    assert list(json.loads(as_stored(load(ETCD)))["build"]) == [
+        "repository",
+        "branch",
+        "dockerfile",
+    ]
+
+
+def test_every_key_survives_being_stored():
+    written = load(ETCD, PRIVATE_BUILD)
+    assert from_stored(as_stored(written), "stack").build == written.build
+
+
+def test_drift_names_an_argument_that_the_stacks_lack():
+    drift = Drift("file", load(ETCD, {"build.args.PROFILE": "debug"}), load(ETCD))
+    assert drift.describe_differences().endswith("in build.args.PROFILE")
+
+
+@pytest.mark.parametrize(("url", "stored"), [("", "x86_64"), ("https://github.com/a/b", "arm64")])
+def test_an_adopted_architecture_is_stored_only_where_old_clis_accept_it(url, stored):
+    written = load(ROLLING, {"service.architecture": "arm64", "build.repository": url})
+    assert json.loads(as_stored(written))["service"]["architecture"] == stored
+
+
+def test_a_secret_argument_is_rejected_without_quoting_it():
+    keys = {"build.args.NPM_TOKEN": "hunter2"}
+    message = refusal(ETCD, keys)
+    assert "looks like a secret" in message
+    assert "hunter2" not in message
+    assert load(ETCD, keys | {"service.not_secret": ["NPM_TOKEN"]}).build.args
+
+
+@pytest.mark.parametrize(
+    ("args", "expected"),
+    [({"A": "x" * 4095}, "at most 4,096 bytes"), ({"A": "a\0b"}, "U+0000"), ({"A=": ""}, "name")],
+)
+def test_an_argument_that_cannot_be_passed_is_rejected(args, expected):
+    assert expected in refusal(ETCD, {"build.args": args})

@@ -1,0 +1,1 @@
+"""Runs the buildspec with a real builder and a real registry."""

@@ -1,0 +1,15 @@
+"""A failure that quotes a log, in the terminal."""
+
+from quorumshift.report.record import as_text
+from tests.report.recorded import replayed
+
+
+def test_each_quoted_log_line_gets_its_own_line():
+    cause = "It ends\nwith:\n| step 1\n| cc: not found\nSee the log."
+    lines = as_text(replayed("stopped").record | {"cause": cause}).splitlines()
+    assert lines[2:6] == [
+        "  cause      It ends with:",
+        "             | step 1",
+        "             | cc: not found",
+        "             See the log.",
+    ]
