@@ -15,6 +15,7 @@ from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.adopt.team_tables import with_team_tables
 from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
+from quorumshift.config.keys import ARM64
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
@@ -89,6 +90,8 @@ def _service(seen: RunningService) -> Iterator[str]:
     if seen.cpu and seen.memory and not (seen.rolls and seen.foreign_capacity):
         yield _key("cpu", seen.cpu)
         yield _key("memory", seen.memory)
+    if seen.architecture == ARM64:
+        yield _key("architecture", ARM64)
     if seen.app is not None and seen.app.stop_seconds:
         yield _key("stop_timeout_seconds", min(max(seen.app.stop_seconds, DEPARTURE_SECONDS), 120))
     if seen.grace_seconds:

@@ -11,6 +11,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift import registry
 from quorumshift.adapters.aws.client import chunks, code, every
+from quorumshift.adapters.aws.ecs.architecture import read_architecture
 from quorumshift.adapters.aws.ecs.instances import EcsInstances, host_ports
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
 from quorumshift.adapters.aws.guards import InstalledGuard, read_guard
@@ -184,6 +185,7 @@ class ServiceReader:
             empty_disks=bool(found) and not keeps_data(found),
             cpu=_number(found.get("cpu")),
             memory=_number(found.get("memory")),
+            architecture=read_architecture(found),
             task_role=str(found.get("taskRoleArn") or ""),
             execution_role=str(found.get("executionRoleArn") or ""),
             container=next((one for one in containers if one.port), None),

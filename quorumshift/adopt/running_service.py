@@ -92,6 +92,7 @@ class RunningService:
     ``host_ports``: port of a container → that of the instance, 0 for a dynamic one.
     ``cpu``: of a task, in units of 1/1,024 vCPU.
     ``memory``: of a task, in MiB.
+    ``architecture``: the CPU architecture that its task definition sets.
     ``task_role``: ARN.
     ``execution_role``: ARN.
     ``container``: the one that the load balancer talks to.
@@ -151,6 +152,7 @@ class RunningService:
     host_ports: Mapping[int, int] = field(default_factory=dict)
     cpu: int = 0
     memory: int = 0
+    architecture: str = ""
     task_role: str = ""
     execution_role: str = ""
     container: RunningContainer | None = None

@@ -6,10 +6,13 @@ import contextlib
 from dataclasses import dataclass
 
 from quorumshift import registry
+from quorumshift.adapters.aws.ecs.architecture import read_architecture
+from quorumshift.config.keys import ARM64, X86_64
 from quorumshift.doctor.checks import Checklist, PendingStacks, Unknown, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.service import Definition, read_definition, read_service
+from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import (
     as_pulled,
@@ -36,6 +39,14 @@ class Repository:
     immutable: bool
     uri: str
     excepted: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Project:
+    """A CodeBuild project: the URL of its repository, and its machines' CPU architecture."""
+
+    source: str
+    architecture: str = X86_64
 
 
 @query("ecr:DescribeRepositories", absent=[_NO_REPOSITORY])
@@ -86,12 +97,15 @@ def _digest(aws: Aws, repository: str, which: str, **where: str) -> str | None:
 
 
 @query("codebuild:BatchGetProjects")
-def read_project(aws: Aws) -> str | None:
-    """Read which source repository the build project builds, if one is configured."""
+def read_project(aws: Aws) -> Project | None:
+    """Read the build project, if one is configured."""
     if not aws.expected.configuration.build.repository:
         return None
     found = aws("codebuild").batch_get_projects(names=[aws.expected.names.project])["projects"]
-    return str(found[0]["source"].get("location") or "") if found else None
+    if not found:
+        return None
+    is_arm = found[0].get("environment", {}).get("type", "").startswith("ARM_")
+    return Project(str(found[0]["source"].get("location") or ""), ARM64 if is_arm else X86_64)
 
 
 @check("images")
@@ -233,13 +247,55 @@ def check_build(
         checks.skip(why, "project")
         return
     missing = f"CodeBuild project {project} not found"
-    source = checks.value(
+    found = checks.value(
         facts[read_project], "project", missing, checks.redeploy, pending.deployment
     )
-    if source is not None:
+    if found is not None:
         checks.require(
-            source.removesuffix(".git") == wanted.removesuffix(".git"),
+            found.source.removesuffix(".git") == wanted.removesuffix(".git"),
             "project",
-            f"{project} builds {source or 'nothing'}",
+            f"{project} builds {found.source or 'nothing'}",
             f"correct build.repository (currently {wanted}), or {checks.redeploy}",
         )
+
+
+@check("build")
+def check_architecture(
+    checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
+) -> None:
+    """Check that the service's tasks can run the images that CodeBuild builds."""
+    if not expected.configuration.build.repository:
+        return
+    name = "CPU architecture"
+    definition = facts[read_definition].value
+    if definition is None:
+        checks.skip(because("the current task definition is missing or unreadable"), name)
+        return
+    tasks = read_architecture(definition.described)
+    if not tasks and _runs_on_fargate(facts):
+        tasks = X86_64
+    configured = expected.service.architecture
+    project = facts[read_project].value
+    is_changing = expected.why_new(lambda keys: keys.service.architecture)
+    builder = project.architecture if project and not is_changing else configured
+    if not tasks:
+        seen = f"{definition.short} has no runtimePlatform, and CodeBuild builds for {builder}"
+        checks.warn(name, seen, "check that service.architecture matches your container instances")
+    elif configured != tasks:
+        seen = f"the tasks run on {tasks}, but service.architecture is {configured}"
+        fix = f'set service.architecture = "{tasks}" in {expected.file} and {checks.redeploy}'
+        if expected.adopt.service:
+            checks.fail(name, seen, fix)
+        else:  # the key also sets the tasks' architecture, so this may be a planned move
+            checks.warn(name, seen, f"unless you are moving the tasks to {configured}, {fix}")
+    else:
+        seen = f"the tasks run on {tasks}, and CodeBuild builds for {builder}"
+        checks.require(builder == tasks, name, seen, checks.redeploy)
+
+
+def _runs_on_fargate(facts: Facts) -> bool:
+    service = facts[read_service].value
+    if service is None:
+        return False
+    providers = {*service.providers, *(service.primary.providers if service.primary else ())}
+    return service.described.get("launchType") == "FARGATE" or bool(providers & {ON_DEMAND, SPOT})

@@ -15,7 +15,7 @@ from quorumshift.doctor.checks import Fact
 from quorumshift.doctor.deployment import DeploymentSetup, Function
 from quorumshift.doctor.diagnose import all_queries
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.images import Repository
+from quorumshift.doctor.images import Project, Repository
 from quorumshift.doctor.notifications import Canary, Topic
 from quorumshift.doctor.queries import Identity
 from quorumshift.doctor.roles import Role
@@ -206,7 +206,7 @@ def fit(**changed: Any) -> Account:
         repository=Fact(Repository(True, OWN)),
         first_image=Fact(DIGEST),
         live_image=Fact(DIGEST),
-        project=Fact("https://github.com/owner/app.git"),
+        project=Fact(Project("https://github.com/owner/app.git")),
         secrets={"app/token": Fact(True), "app/database": Fact(True)},
         topic=Fact(Topic(1, 0)),
         schedule=Fact(Canary(True, "cron(0 4 ? * MON-FRI *)", "arn:deploy")),

@@ -8,7 +8,7 @@ from typing import Any
 
 from quorumshift.doctor.checks import Fact
 from quorumshift.doctor.deployment import Function
-from quorumshift.doctor.images import Repository
+from quorumshift.doctor.images import Project, Repository
 from quorumshift.doctor.notifications import Topic
 from quorumshift.doctor.vpc import SecurityGroupRule, Subnet
 from quorumshift.domain.cluster.state import ClusterState
@@ -382,7 +382,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "register and deploy a revision",
     ),
     "another source": (
-        {"project": Fact("https://github.com/someone/else")},
+        {"project": Fact(Project("https://github.com/someone/else"))},
         {"build/project"},
         "owner/app",
     ),

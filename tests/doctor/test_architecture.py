@@ -1,0 +1,66 @@
+"""``init`` reads the tasks' CPU architecture, and ``doctor`` compares it with CodeBuild's."""
+
+from dataclasses import replace
+from unittest import mock
+
+import pytest
+
+from quorumshift.config import load
+from quorumshift.doctor.checks import WARNING, CheckState, Fact
+from quorumshift.doctor.images import read_project
+from tests.adapters.aws.api import Api, build_environment
+from tests.doctor.accounts import DEFINITION, EXPECTED, TASK_SET
+from tests.doctor.pages import case, judged
+from tests.doctor.spoilt import service
+from tests.engines.rolling.accounts import RollingAccount
+
+ARM, X86 = "ARM_CONTAINER", "LINUX_CONTAINER"
+
+
+def check(tasks, configured, machine, adopted=True, installed=None, **facts):
+    environment = build_environment([]) | {"type": machine}
+    project = {"source": {"type": "GITHUB"}, "environment": environment}
+    api = Api("codebuild", batch_get_projects={"projects": [project]})
+    facts["project"] = read_project.read(mock.Mock(return_value=api, expected=EXPECTED))
+    described = {"runtimePlatform": {"cpuArchitecture": tasks}} if tasks else {}
+    facts["definition"] = Fact(replace(DEFINITION, described=described))
+    expected, account = case(
+        facts, service={"architecture": configured}, adopt={"service": adopted}
+    )
+    return judged("build", replace(expected, installed=installed), account).checks[-1]
+
+
+@pytest.mark.parametrize(
+    ("tasks", "configured", "machine", "state"),
+    [
+        ("ARM64", "arm64", ARM, CheckState.OK),
+        ("ARM64", "x86_64", X86, CheckState.FAIL),
+        ("ARM64", "arm64", X86, CheckState.FAIL),
+        ("", "x86_64", X86, CheckState.OK),
+        ("", "arm64", ARM, CheckState.FAIL),
+    ],
+)
+def test_fargate_tasks_must_match_the_file_and_the_project(tasks, configured, machine, state):
+    assert check(tasks, configured, machine).state is state
+
+
+def test_the_install_that_corrects_the_project_is_not_blocked():
+    assert check("ARM64", "arm64", X86, installed=EXPECTED.configuration).state is CheckState.OK
+
+
+def test_moving_a_created_service_to_arm_is_only_a_warning():
+    assert check("", "arm64", ARM, adopted=False).seen.startswith(WARNING)
+
+
+def test_ec2_tasks_without_a_platform_get_a_warning():
+    on_ec2 = service(providers={}, sets=(replace(TASK_SET, providers={}),))
+    assert "has no runtimePlatform" in check("", "x86_64", X86, **on_ec2).seen
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("architecture", ["ARM64", "X86_64"])
+def test_init_copies_the_architecture_of_an_adopted_service(tmp_path, architecture):
+    account, file = RollingAccount("ledger"), tmp_path / "quorumshift.toml"
+    account.definitions["ledger"]["runtimePlatform"] = {"cpuArchitecture": architecture}
+    assert account.init(file, "main/ledger") == (0, "")
+    assert load(file).service.architecture == architecture.lower()
