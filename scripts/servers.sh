@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the programs that the tests run: those that are named, or else all servers.
 # Each goes into FOLDER/NAME-VERSION, and the newest is linked into FOLDER/bin.
-# Needs Debian, and micromamba or conda; only ZooKeeper and Chromium need root.
+# Needs Debian, and micromamba or conda; only ZooKeeper, buildah and Chromium need root.
 set -euo pipefail
 exec >&2
 cd "$(dirname "$0")/.."
@@ -132,6 +132,8 @@ for wanted in "$@"; do
         is_at_least 1.21 go version || program=go from_conda go-nocgo 1.26
         CGO_ENABLED=0 go -C examples/http/hashicorp build -buildvcs=false -o /dev/null
         ;;
+    buildah) command -v buildah >/dev/null || with_apt buildah ;;
+    docker-registry) from_debian docker-registry bookworm ;; # apt would start it on every interface
     opentofu) scripts/tofu.sh ;;
     ecs-deploy) from_pypi ecs-deploy 1.17.0 '' ecs ;;
     chromium) command -v chromium google-chrome >/dev/null || with_apt chromium ;;

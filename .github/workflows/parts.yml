@@ -20,6 +20,7 @@ jobs:
           - etcd
           - blue-green
           - rolling
+          - build
           - snaketron
           - opentofu
           - zookeeper

@@ -58,7 +58,6 @@ NOT_RUN_HERE = {
     "quorumshift install": "needs CloudFormation; tests/rehearsal/test_rolling_commands.py runs it",
     "quorumshift probe protected": "creates a service; tests/rehearsal/test_every_verb.py runs it",
     "aws ec2 create-default-subnet --availability-zone us-east-1c": "doesn't involve a cluster",
-    "aws codebuild import-source-credentials": "the page only names the command",
     "aws ecs register-task-definition": "the page only names the command",
     "aws login": "the page only names the command",
 }

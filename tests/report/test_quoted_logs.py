@@ -7,7 +7,8 @@ from tests.report.recorded import replayed
 def test_each_quoted_log_line_gets_its_own_line():
     cause = "It ends\nwith:\n| step 1\n| cc: not found\nSee the log."
     lines = as_text(replayed("stopped").record | {"cause": cause}).splitlines()
-    assert lines[2:6] == [
+    start = lines.index("  execution  github-1003-deploy") + 1
+    assert lines[start : start + 4] == [
         "  cause      It ends with:",
         "             | step 1",
         "             | cc: not found",

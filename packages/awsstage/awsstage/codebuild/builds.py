@@ -12,6 +12,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
+from concurrent.futures import Future
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -19,9 +20,9 @@ from awsstage.core.loud import NotStaged
 from awsstage.core.patching import replace
 from awsstage.core.world import ACCOUNT, REGION, World
 
-Push = Callable[[str], str]
+Push = Callable[[str], str | Future[str]]
 """Pushes a commit's image under this tag; its digest. Raises ``RuntimeError`` with what a failed
-build says."""
+build says. If it returns a future, the build stays in its BUILD phase until that is done."""
 _SECONDS = {
     "SUBMITTED": 0,
     "QUEUED": 1,
@@ -39,6 +40,14 @@ _HONOURED = {"projectName", "sourceVersion", "idempotencyToken", "environmentVar
 _RUNNING = "IN_PROGRESS"
 
 
+class CommandFailed(RuntimeError):
+    """A build failure with a ``log``, which goes to the project's default log group."""
+
+    def __init__(self, message: str, log: str) -> None:
+        super().__init__(message)
+        self.log = log
+
+
 @dataclass(slots=True)
 class _Build:
     """``done``: phases that have succeeded. ``commit``: what was checked out."""
@@ -53,6 +62,8 @@ class _Build:
     digest: str = ""
     said: str = ""
     done: list[str] = field(default_factory=list)
+    push: str | Future[str] | None = None
+    logs: dict[str, str] = field(default_factory=dict)
 
     @property
     def phase(self) -> str:
@@ -79,6 +90,7 @@ class _Build:
             "buildComplete": self.status != _RUNNING,
             "currentPhase": self.phase if self.status == _RUNNING else "COMPLETED",
             "phases": phases,
+            "logs": self.logs,
             "sourceVersion": self.asked,
             **({"resolvedSourceVersion": self.commit} if self.commit else {}),
             "environment": {**environment, "environmentVariables": self.variables},
@@ -171,20 +183,36 @@ class BuildsEngine:
         while build.status == _RUNNING:
             if passed < sum(_SECONDS[name] for name in (*build.done, build.phase)):
                 return
+            phase = build.phase
             self._end_phase(build)
+            if build.phase == phase:
+                return
 
     def _end_phase(self, build: _Build) -> None:
         try:
             if build.phase == "DOWNLOAD_SOURCE":
                 build.commit = self._checked_out(build.asked)
             if build.phase == "BUILD":
-                build.digest = self.commits[build.commit](build.commit)
+                push = build.push = build.push or self.commits[build.commit](build.commit)
+                if not isinstance(push, str) and not push.done():
+                    return
+                build.digest = push if isinstance(push, str) else push.result()
         except RuntimeError as error:
+            if isinstance(error, CommandFailed):
+                self._write_log(build, error.log)
             build.status, build.said = "FAILED", str(error)
             return
         build.done.append(build.phase)
         if len(build.done) == len(_SECONDS):
             build.status = "SUCCEEDED"
+
+    def _write_log(self, build: _Build, log: str) -> None:
+        group, stream = f"/aws/codebuild/{build.project}", build.id.partition(":")[2]
+        logs, at = self.world.client("logs"), int(time.time() * 1000)
+        events = [{"timestamp": at, "message": line} for line in log.splitlines(keepends=True)]
+        logs.create_log_stream(logGroupName=group, logStreamName=stream)
+        logs.put_log_events(logGroupName=group, logStreamName=stream, logEvents=events)
+        build.logs = {"groupName": group, "streamName": stream}
 
     def _checked_out(self, asked: str) -> str:
         found = [commit for commit in self.commits if asked and commit.startswith(asked)]

@@ -1,0 +1,70 @@
+"""The etcd starter in a Git repository, on a simulated AWS whose CodeBuild really builds."""
+
+import json
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+from awsstage.codebuild.builds import CommandFailed
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.run import Rehearsal
+from tests.images.base_images import add_base_images
+from tests.life.service import SETTINGS
+from tests.life.terminal import Terminal
+
+REPOSITORY = "example-org/orders"
+SPEED = 8
+"""Leaves a real build over seven minutes before its one-hour deadline."""
+
+
+class BuildingService(Rehearsal):
+    """Enter it as a context manager, then call ``bring_up``. A process can hold only one."""
+
+    def __init__(self, engine, folder, builder):
+        self.builder = builder
+        self.terminal = terminal = Terminal(folder)
+        terminal.variables |= {"GIT_CONFIG_GLOBAL": "/dev/null", "GIT_CONFIG_NOSYSTEM": "1"}
+        terminal.install_quorumshift()
+        terminal.run("git init --quiet")
+        if engine == "rolling":
+            terminal.run("quorumshift init --server etcd --engine rolling")
+        else:
+            terminal.run("quorumshift init --server etcd")
+            terminal.edit_configuration(SETTINGS)
+        terminal.edit_configuration({"build.repository": f"https://github.com/{REPOSITORY}"})
+        add_base_images(builder, terminal.project / "Dockerfile")
+        super().__init__(Options(3, 5, 50, SPEED, None, terminal.file, bakes=False))
+        terminal.variables["AWS_ENDPOINT_URL"] = self.world.endpoint
+        self._machine = self._exits.enter_context(ThreadPoolExecutor(1))
+
+    def commit(self):
+        """Commit the project's files, and return the commit's hash."""
+        self.terminal.run("git add . && git -c user.name=test -c user.email= commit -qm change")
+        commit = self.terminal.run("git rev-parse HEAD")
+        self.aws.builds.commits[commit] = lambda _: self._machine.submit(self._build, commit)
+        return commit
+
+    def list_tasks(self):
+        return [task for task in self.ecs.tasks() if task.pid]
+
+    def list_revisions(self):
+        return self.world.client("ecs").list_task_definitions()["taskDefinitionArns"]
+
+    def _build(self, commit):
+        """Run the deployed project's buildspec in a fresh clone, with the project's IAM role."""
+        source = self.builder.folder / commit
+        subprocess.run(["git", "clone", "--quiet", self.terminal.project, source], check=True)
+        names = [self.configuration.names.project]
+        (project,) = self.world.client("codebuild").batch_get_projects(names=names)["projects"]
+        key = "ASIA" + commit[:16].upper()
+        self.world.task_roles[key] = (project["serviceRole"], "build")
+        variables = {
+            **{one["name"]: one["value"] for one in project["environment"]["environmentVariables"]},
+            "AWS_ACCESS_KEY_ID": key,
+            "CODEBUILD_RESOLVED_SOURCE_VERSION": commit,
+        }
+        buildspec = json.loads(project["source"]["buildspec"])
+        result = self.builder.build(self.world, buildspec, source, variables)
+        print(result.log, flush=True)
+        if result.error:
+            raise CommandFailed(result.error, result.log)
+        return result.digest
