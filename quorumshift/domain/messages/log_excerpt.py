@@ -5,6 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 
+def quote_lines(text: str) -> str:
+    """Start each line with a bar, which keeps the lines apart where a message is one paragraph."""
+    return "".join(f"| {line}\n" for line in text.splitlines())
+
+
 def keep_last_lines(lines: Sequence[str], max_characters: int) -> str:
     """Join as many of the last lines as fit. Each line is cut to a quarter of ``max_characters``,
     so that one long line can't displace all the others."""

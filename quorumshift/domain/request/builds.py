@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorumshift.domain.errors import BuildFailed
+from quorumshift.domain.messages.log_excerpt import quote_lines
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,8 +65,7 @@ def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
 
 
 def _failed(build: BuildStatus, why: str) -> BuildFailed:
-    # The bars keep the lines apart where a message is shown as one paragraph.
-    quoted = "".join(f"| {line}\n" for line in build.log_tail.splitlines())
+    quoted = quote_lines(build.log_tail)
     output = f"Its output ends with:\n{quoted}" if quoted else ""
     where = f"at {build.log}" if build.log else "in the CodeBuild console"
     return BuildFailed(

@@ -19,6 +19,7 @@ from quorumshift.domain.deployment.step_task import (
     name_step_family,
 )
 from quorumshift.domain.errors import PreDeployFailed, Transient
+from quorumshift.domain.messages.log_excerpt import quote_lines
 
 _MAX_DESCRIBED = 100
 
@@ -91,7 +92,8 @@ class EcsStepTasks:
         if not group:
             return f"Task {task_id} doesn't use the awslogs driver, so its log can't be shown"
         stream = f"{self._family}/{self.container}/{task_id}"
-        return f"End of log stream {stream} in {group}:\n{read_log_tail(self.logs, group, stream)}"
+        tail = quote_lines(read_log_tail(self.logs, group, stream))
+        return f"Its output ends with:\n{tail}See log stream {stream} in {group}"
 
     def _register(self, revision: str, command: Sequence[str]) -> str:
         """Return the ARN of the step's task definition, reusing an identical recent revision."""

@@ -46,7 +46,7 @@ def test_a_command_gets_the_revisions_secrets_and_its_failure_quotes_the_log(ser
     task = wait_until_stopped(tasks, tasks.start(revision, command, "key"))
 
     assert describe_failure(task).startswith("exited with code 7")
-    assert "50\norders is locked" in tasks.quote_log(task)
+    assert "| 50\n| orders is locked" in tasks.quote_log(task)
 
 
 def test_the_task_starts_once_on_demand_and_outside_the_service(service, tasks):
