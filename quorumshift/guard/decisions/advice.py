@@ -85,7 +85,9 @@ def next_step(observation: Observation, limits: Limits) -> str:
     return (
         _after_failure(f"{first}deploy a fix with your usual tool", watch)
         if watch
-        else _advice_if_never_spare(observation, limits) or _advice_if_absent(observation)
+        else _advice_if_rollback_is_blocked(observation, limits)
+        or _advice_if_never_spare(observation, limits)
+        or _advice_if_absent(observation)
     )
 
 
@@ -178,6 +180,33 @@ def _advice_if_never_spare(observation: Observation, limits: Limits) -> str:
         "fix the problem that the server reports, or run `quorumshift stop` if a new node is "
         "causing it"
     )
+
+
+def _advice_if_rollback_is_blocked(observation: Observation, limits: Limits) -> str:
+    """Return the advice for a rollback whose nodes the server refuses to spare. A cluster-wide
+    check never passes if the bad node is what fails it. The others must be ready, and the node's
+    data must be on a volume."""
+    record = _open_or_held_record(observation)
+    if not record or observation.at - record.began < limits.node_seconds:
+        return ""
+    is_held = not (record.is_open or record.only_waits)
+    if not (record.rolls_back or (is_held and record.is_back_everywhere(observation.services))):
+        return ""
+    marked = _marked_tasks(observation)
+    due = {task for service in marked if service.may_retire for task in service.outdated}
+    nodes = observation.nodes_of(due)
+    if observation.unlock or not all(node.why_needed for node in nodes):
+        return ""
+    with_volume = {task.arn for task in observation.all_tasks if task.version.keeps_data}
+    for node in nodes:
+        others = observation.healthy_tasks - {node.task}
+        if node.task in with_volume and len(others) >= observation.facts.observation.desired - 1:
+            name = _node_name(node, observation)
+            return (
+                f"check why the server reports that {name} is not safe to stop. If that node is "
+                f"itself the cause, run `quorumshift unlock {name}` to let the rollback replace it"
+            )
+    return ""
 
 
 def before_all(observation: Observation, limits: Limits) -> str:
@@ -301,10 +330,12 @@ def _nodes_to_unlock(current_outage: Outage, observation: Observation) -> list[s
     answering = {
         _node_name(node, observation) for node in cluster.nodes if node.task and node.report
     }
+    needed = {_node_name(node, observation) for node in cluster.nodes if node.why_needed}
     going = [
         name
         for name in current_outage.waiting
         if keeps_data or observation.facts.health.healthy or name not in answering
+        if keeps_data or name not in needed
     ]
     if not keeps_data and len(answering - {*going}) < quorum(cluster.desired):
         return []
@@ -331,7 +362,7 @@ def if_held(observation: Observation, limits: Limits) -> str:
     if names := _failing_after_rollback(observation):
         why = f"{and_list(names)} didn't recover on the old version either"
         return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool, because {why}"
-    return ""
+    return _advice_if_rollback_is_blocked(observation, limits)
 
 
 def _failing_after_rollback(observation: Observation) -> list[str]:
@@ -476,7 +507,7 @@ def hung(observation: Observation, limits: Limits) -> list[Node]:
         needed = cluster.desired - 1 if cluster.declared else quorum(len(cluster.voters))
         out = [node for node in cluster.nodes if not _takes_part(node, declared=cluster.declared)]
         removed = dismissed(facts) - {node.task for node in cluster.voters}
-        out = [node for node in out if node.task not in removed]
+        out = [node for node in out if node.task not in removed and not node.why_needed]
         spare = out if len(facts.health.healthy) >= needed else []
     else:
         return []

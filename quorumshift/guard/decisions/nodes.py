@@ -390,11 +390,14 @@ class Cluster:
         """Whether a declared cluster cannot spare this node. A ready node goes only while all
         others are ready, and the cluster can spare it. One that is not ready goes if only one is
         missing, or was taken down already. A bad version's nodes do not wait for each other, unless
-        every node says no: that may be about just one. If one of them is silent, it is that one."""
+        every node says no: that may be about just one. If one of them is silent, it is that one.
+        A node that the server needs stays, whether or not it's ready."""
+        if node.why_needed:
+            return True
         down = [other for other in self.tasks if other not in (*self.healthy, *self._extra)]
         others = [other for other in down if other is not node]
         if node in self.healthy:
-            return bool(others or node.why_needed)
+            return bool(others)
         if (
             not (others and self._is_locked(node))
             or len(self.healthy) >= self.observation.desired - 1
