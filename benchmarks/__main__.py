@@ -22,6 +22,7 @@ from benchmarks import (
     launcher,
     listing,
     packages,
+    partitions,
     planner,
     rolling,
     streams,
@@ -128,6 +129,11 @@ def many_streams(_options: argparse.Namespace) -> Section:
     return streams.measure("make bench ARGS='--only streams'")
 
 
+def many_partitions(_options: argparse.Namespace) -> Section:
+    """What a poll of Kafka costs with 1,000 and 10,000 partitions."""
+    return partitions.measure("make bench ARGS='--only partitions'")
+
+
 def all_faults(options: argparse.Namespace) -> Section:
     """Every fault at every moment."""
     command = f"make bench ARGS='--only faults --jobs {options.jobs}'"
@@ -206,6 +212,7 @@ SECTIONS = {
     "launcher": launchers,
     "copies": comparisons,
     "streams": many_streams,
+    "partitions": many_partitions,
     "handover": handovers,
     "faults": all_faults,
     "between": scenarios,

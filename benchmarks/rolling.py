@@ -116,6 +116,7 @@ def measure_servers(match: str, runs: int, jobs: int, command: str) -> Section:
         (server, shape)
         for server, shape in itertools.product(NAMES, SHAPES)
         if re.search(match, f"{server} {shape}")
+        and server != "kafka"  # the bare script waits only for the quorum, and not for partitions
         and (shape == SERVICE_PER_NODE or server not in presets.names())
     ]
     with ThreadPoolExecutor(jobs) as pool:

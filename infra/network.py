@@ -144,6 +144,8 @@ class SecurityGroups(Construct):
             for port in kind.more_peer_ports(configuration):
                 self.tasks.connections.allow_internally(ec2.Port.udp(port), "gossip between tasks")
         self._admit_functions(raft.port, "Raft observation and handover")
+        if kind.calls_peer_port:
+            self._admit_functions(raft.peer_port, "Raft observation")
         if (ports := configuration.adopt.host_range) and self._is_made(self.functions):
             for group in self._nodes:
                 group.add_ingress_rule(self.functions, ec2.Port.tcp_range(*ports), "host ports")

@@ -112,10 +112,12 @@ class LambdaPackages:
         if not libraries.needs_libraries(configuration):
             return None
         architecture = configuration.functions.architecture
-        if architecture not in self._layers:
+        unused = libraries.find_unused(configuration)
+        name = "-without-".join((architecture, *unused))
+        if name not in self._layers:
             folder = self._given
             if folder is None:
-                folder = libraries.build(ROOT, self._folder / architecture, architecture)
-            target = self._folder / f"libraries-{architecture}.zip"
-            self._layers[architecture] = packages.zip_folder(folder, target)
-        return self._layers[architecture]
+                folder = libraries.build(ROOT, self._folder / name, architecture, unused)
+            target = self._folder / f"libraries-{name}.zip"
+            self._layers[name] = packages.zip_folder(folder, target)
+        return self._layers[name]

@@ -29,13 +29,14 @@ sys.exit(main({server!r}, {module!r}, sys.argv[1:]))
 
 def servers() -> tuple[str, ...]:
     """Return the names of the server kinds that have such files, and those of the presets."""
-    return (*(name for name in registry.SERVERS if _folder(name).is_dir()), *presets.names())
+    built_in = (name for name in registry.SERVERS if _folder(name).is_dir())
+    return tuple(dict.fromkeys((*built_in, *presets.names())))
 
 
 def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
     """Return file name → content, for a service called ``name``. ``engine``: empty for the first
     that has a configuration. Raises ``InvalidRequest`` if the server kind has none for it."""
-    if server in presets.names():
+    if server not in registry.SERVERS:
         if engine and not registry.engine(engine).reader_class():
             raise InvalidRequest(f"{server} supports only rolling deployments; omit --engine")
         return {CONFIGURATION: with_team_tables(presets.whole_file(server, name)).encode()}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the programs that the tests run: those that are named, or else all servers.
 # Each goes into FOLDER/NAME-VERSION, and the newest is linked into FOLDER/bin.
-# Needs Debian, and micromamba or conda; only ZooKeeper, buildah and Chromium need root.
+# Needs Debian, and micromamba or conda; only ZooKeeper, buildah, Maven and Chromium need root.
 set -euo pipefail
 exec >&2
 cd "$(dirname "$0")/.."
@@ -50,6 +50,20 @@ from_npm() { # NAME VERSION
     ln -sf "../$1-$2/bin/$1" "$folder/bin/$1"
 }
 
+from_maven() { # NAME VERSION...: the jars that scripts/NAME-pom.xml lists
+    local name=$1 version libs
+    shift
+    for version in "$@"; do
+        libs=$folder/$name-$version/libs
+        [ -d "$libs" ] && continue
+        command -v mvn >/dev/null || with_apt maven
+        echo "quorumshift: fetching $name $version"
+        mvn --quiet --batch-mode --file "scripts/$name-pom.xml" "-D$name.version=$version" \
+            dependency:copy-dependencies "-DoutputDirectory=$libs.partial"
+        mv "$libs.partial" "$libs"
+    done
+}
+
 debian_mirror() {
     # shellcheck disable=SC2016 # apt fills it in
     apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p
@@ -95,7 +109,7 @@ is_at_least() { # VERSION COMMAND...: whether the command prints that version or
         dpkg --compare-versions "${BASH_REMATCH[0]}" ge "$1"
 }
 
-[ $# -gt 0 ] || set -- etcdutl zookeeper nats consul nomad vault rabbitmq opensearch patroni valkey mongodb
+[ $# -gt 0 ] || set -- etcdutl zookeeper nats consul nomad vault rabbitmq opensearch kafka patroni valkey mongodb
 for wanted in "$@"; do
     case $wanted in
     zookeeper)
@@ -111,6 +125,10 @@ for wanted in "$@"; do
     opensearch)
         beside=openjdk=21 from_conda opensearch 2.19.1 # it does not start with a later Java
         from_conda opensearch 3.5.0
+        ;;
+    kafka)
+        is_at_least 17 java --version || program=java from_conda openjdk 21
+        from_maven kafka 4.3.2 4.4.0
         ;;
     patroni) from_pypi patroni 4.1.5 etcd3,psycopg3 ;;
     valkey)

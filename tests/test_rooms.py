@@ -31,6 +31,8 @@ READS_THE_GUARD = dict.fromkeys(
     frozenset({"node_by_node"}),
 )
 """The guard's own commands, and ``stop``, which follows a hold's rollback, take its reader."""
+OF_PRESETS = ("quorumshift.doctor.preset_", "quorumshift.servers.declared.upgrades")
+"""In these modules, "kafka" names the preset, and not the server kind."""
 
 
 def leaks(source, module):
@@ -63,6 +65,8 @@ def leaks(source, module):
         words = {getattr(one, "id", None) or getattr(one, "attr", None) for one in compared}
         texts = {one.value for one in compared if isinstance(one, ast.Constant)}
         names = (texts | {constants.get(word) for word in words}) & foreign.keys()
+        if module.startswith(OF_PRESETS):
+            names -= {"kafka"}
         if names - (set() if words & SELECTORS else AMBIGUOUS) or any(
             f"{one}.".startswith(f"{room}.") for one in imported for room in foreign.values()
         ):

@@ -30,6 +30,7 @@ jobs:
           - vault
           - rabbitmq
           - opensearch
+          - kafka
           - patroni
           - valkey
           - mongodb

@@ -10,15 +10,16 @@ psycopg.
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from quorumshift.config import Configuration
-from quorumshift.registry import server_kind
+from quorumshift.registry import SERVERS, server_kind
 
 WANTED = Path(__file__).with_name("libraries.txt")
 """The dependency group ``functions``, as ``uv export`` writes it."""
@@ -43,10 +44,19 @@ def needs_libraries(configuration: Configuration) -> bool:
     return configuration.load_balancer.grpc or kind.needs_libraries(configuration)
 
 
-def build(root: Path, target: Path, architecture: str = "arm64") -> Path:
+def find_unused(configuration: Configuration) -> tuple[str, ...]:
+    """Return the libraries that are packaged only for other servers."""
+    others = (server_kind(name) for name in SERVERS if name != configuration.raft.dialect)
+    return tuple(library for kind in others for library in kind.own_libraries)
+
+
+def build(
+    root: Path, target: Path, architecture: str = "arm64", without: Collection[str] = ()
+) -> Path:
     """Install the libraries of :data:`WANTED` into ``target``, which must not exist, and return it.
 
-    ``root``: a folder that may contain uv. ``architecture``: one of ``PLATFORMS``.
+    ``root``: a folder that may contain uv. ``architecture``: one of ``PLATFORMS``. ``without``:
+    the libraries to leave out.
 
     Needs uv, and the package registry if something is not in uv's cache. Raises
     :class:`CannotBuild`.
@@ -58,7 +68,8 @@ def build(root: Path, target: Path, architecture: str = "arm64") -> Path:
         install = ("pip", "install", "--target", str(installed), "--link-mode", "copy")
         lambdas = ("--python-version", PYTHON, "--python-platform", PLATFORMS[architecture])
         exactly = ("--only-binary", ":all:", "--no-deps", "--require-hashes")
-        given = ("--python", sys.executable, "--requirements", str(WANTED))  # PATH may have none
+        wanted = _write_requirements(work / WANTED.name, without) if without else WANTED
+        given = ("--python", sys.executable, "--requirements", str(wanted))  # PATH may have none
         _run(uv, *install, *lambdas, *exactly, *given, folder=work)
         for file in _kept(installed):
             copy = target / "python" / file
@@ -66,6 +77,13 @@ def build(root: Path, target: Path, architecture: str = "arm64") -> Path:
             copy.write_bytes(_content(installed / file))
             copy.chmod(_MODE)
     return target
+
+
+def _write_requirements(file: Path, without: Collection[str]) -> Path:
+    entries = re.split(r"(?m)^(?=\S)", WANTED.read_text(encoding="utf-8"))
+    kept = (entry for entry in entries if entry.partition("==")[0] not in without)
+    file.write_text("".join(kept), encoding="utf-8")
+    return file
 
 
 def _kept(installed: Path) -> Iterator[Path]:

@@ -38,7 +38,7 @@ def refuse_unsupported(seen: RunningService) -> None:
             f"--server {seen.chosen} requires rolling deployments, but {seen.service} uses "
             "blue/green deployments. Nothing was written"
         )
-    if seen.preset and seen.nodes > MOST_NODES:
+    if not seen.counts_votes and seen.nodes > MOST_NODES:
         raise InvalidRequest(
             f"{and_list([one.service for one in seen.services])}: found {seen.nodes} nodes, but a "
             f"guard supports at most {MOST_NODES}. Nothing was written"
@@ -130,8 +130,8 @@ def _service(seen: RunningService) -> Iterator[str]:
             f"service.name: review the generated name. {seen.stem} is too long or contains "
             "unsupported characters"
         )
-    if seen.nodes < 2 if seen.preset else seen.nodes not in COUNTS:
-        counts = f"2 to {MOST_NODES}" if seen.preset else "3, 5, 7 or 9"
+    if seen.nodes not in COUNTS if seen.counts_votes else seen.nodes < 2:
+        counts = "3, 5, 7 or 9" if seen.counts_votes else f"2 to {MOST_NODES}"
         others = (
             ". If each node has its own ECS service, pass them all to --from-service"
             if seen.rolls and seen.desired == 1

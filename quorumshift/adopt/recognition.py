@@ -146,7 +146,8 @@ def _of_kinds() -> tuple[_Signs, ...]:
         for name, own in rooms("raft").items():
             kind, usual = registry.server_kind(name), own.defaults
             ports = (usual.get("raft.port"), usual.get("raft.peer_port"))
-            yield _Signs(name, kind.images, kind.variables, *ports)
+            if name not in presets.names():  # otherwise the preset lists the signs
+                yield _Signs(name, kind.images, kind.variables, *ports)
 
     return tuple(each())
 

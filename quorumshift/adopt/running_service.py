@@ -318,7 +318,7 @@ class RunningService:
     @property
     def server_kind(self) -> str:
         """The kind of its server; empty: it is not known, and cannot be declared."""
-        return registry.ANY_SERVER if self.preset else self.recognised.server
+        return registry.ANY_SERVER if self.preset else self.chosen or self.recognised.server
 
     @property
     def preset(self) -> str:
@@ -326,7 +326,20 @@ class RunningService:
         if self.has_unsupported_mode:
             return presets.OTHER
         found = self.chosen or self.recognised.server or presets.OTHER * self.rolls
-        return found if found in presets.names() else ""
+        return found if found in presets.names() and not self._fits_built_in(found) else ""
+
+    def _fits_built_in(self, server: str) -> bool:
+        """Whether a server has built-in support that covers all of these services."""
+        return server in registry.SERVERS and all(
+            registry.server_kind(server).replaces_preset(service.desired, container.environment)
+            for service in self.services
+            for container in service.containers
+        )
+
+    @property
+    def counts_votes(self) -> bool:
+        """See ``ServerKind.counts_votes``."""
+        return registry.server_kind(self.dialect).counts_votes
 
     @property
     def has_unsupported_mode(self) -> bool:

@@ -26,6 +26,7 @@ SERVERS = {
     "vault": "quorumshift.servers.vault",
     "consul": "quorumshift.servers.consul",
     "nomad": "quorumshift.servers.nomad",
+    "kafka": "quorumshift.servers.kafka",
     "declared": "quorumshift.servers.declared",
 }
 """``raft.dialect`` → the package that defines ``KIND``. The first is the default."""

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 
+from quorumshift import registry
 from quorumshift.config import Configuration
 from quorumshift.config.keys import MANAGED
 from quorumshift.doctor.checks import (
@@ -376,7 +377,9 @@ def endpoints_of_functions(configuration: Configuration) -> frozenset[str]:
 
 def _called_ports(expected: Expected) -> set[int]:
     """Return the tasks' ports that the Lambda functions connect to."""
+    kind = registry.server_kind(expected.raft.dialect)
     return {
+        *((expected.raft.peer_port,) if kind.calls_peer_port else ()),
         *expected.engine.tried_ports(expected),
         *expected.raft.control_ports,
         *expected.configuration.snapshot_ports,

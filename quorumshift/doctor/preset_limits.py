@@ -12,7 +12,8 @@ EXPERIMENTAL = (
     "weaviate",
     "zeebe",
 )
-"""The presets that have never run against a real server. Their files are marked NOT TESTED."""
+"""The presets that have never run against a real server. Their files are marked NOT TESTED.
+That includes Kafka's sidecars, although the built-in Kafka adapter is tested."""
 
 _UNREPLICATED_INDEX = (
     "that every index has a replica. An index without one is unavailable while its node restarts"

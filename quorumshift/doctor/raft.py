@@ -199,18 +199,17 @@ def check_nodes(
     membership = cluster.membership.value
     if cluster.declared:
         checks.skip(
-            "this server has no member list, so quorumshift can't check the quorum or compare "
-            "the nodes' data",
+            "the guard checks each node's readiness instead, and doesn't compare the nodes' data",
             _LIST,
         )
-        return
-    checks.require(
-        cluster.membership is Membership.CONFIRMED,
-        _LIST,
-        " ".join((f"{membership}.", *cluster.unknown)) if cluster.unknown else membership,
-        "if fewer than a quorum of voters respond, see docs/reference/recovery.md. If the nodes "
-        f"respond without a member list, see {manual}",
-    )
+    else:
+        checks.require(
+            cluster.membership is Membership.CONFIRMED,
+            _LIST,
+            " ".join((f"{membership}.", *cluster.unknown)) if cluster.unknown else membership,
+            "if fewer than a quorum of voters respond, see docs/reference/recovery.md. If the "
+            f"nodes respond without a member list, see {manual}",
+        )
     for seen, fix in cluster.warnings.items():
         checks.warn("server settings", seen, fix)
 

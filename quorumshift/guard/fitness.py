@@ -80,6 +80,7 @@ def judge(
     if definition and settings.membership == STATIC:
         findings.append(_judge_disk(kind, kind.may_lose_disk(settings), definition, node))
         findings += kind.judge_task(settings, definition)
+        findings += kind.judge_node(settings, node, find_volumes(settings, definition))
     if definition and (definition.get("networkMode") or "bridge") != "awsvpc":
         findings += _judge_host_ports(settings, service, definition)
     if node:
@@ -230,6 +231,17 @@ def keeps_data(definition: Json) -> bool:
     """Whether a container writes to a volume that outlives the task."""
     containers = definition.get("containerDefinitions") or ()
     return any(_written_volumes(definition, container) for container in containers)
+
+
+def find_volumes(settings: Settings, definition: Json) -> tuple[str, ...]:
+    """Return the paths at which the node's container can write to a persistent volume."""
+    lasting = {volume["name"] for volume in definition.get("volumes") or () if _outlives(volume)}
+    return tuple(
+        mount["containerPath"]
+        for mount in _node_container(settings, definition).get("mountPoints") or ()
+        if mount.get("sourceVolume") in lasting and not mount.get("readOnly")
+        if mount.get("containerPath")
+    )
 
 
 def _written_volumes(definition: Json, container: Json) -> dict[str, str]:

@@ -330,7 +330,10 @@ class _Future:
             own = node.report.sole_copies if node.report else ()
             leader_id = leader.raft_id if leader else None
             follows = replace(pattern, leader=leader_id, voters=None, complaint="")
-            return replace(follows, raft_id=node.raft_id, sole_copies=own, needed="")
+            goes_last = bool(node.report and node.report.cannot_leave)
+            return replace(
+                follows, raft_id=node.raft_id, sole_copies=own, needed="", cannot_leave=goes_last
+            )
 
         nodes = (replace(node, report=report(node)) for node in self.seen.nodes)
         self.seen = replace(self.seen, nodes=tuple(nodes))
@@ -418,6 +421,11 @@ def as_text(
     parts = [
         [line for text in head for line in folded("", text, width)],
         [line for name, text in facts.items() for line in labelled(name, text, width)],
+        [
+            line
+            for problem, fix in prospect.observation.warnings.items()
+            for line in labelled("warning", f"{problem}; {fix}", width)
+        ],
         node_table(rows, prospect.imagined, width),
     ]
     if len(found.path) > 1:

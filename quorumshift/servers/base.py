@@ -82,6 +82,9 @@ class ServerKind:
     """The container variables, with their values, without which a new node takes a vote by
     itself."""
 
+    needs_volumes = False
+    """Whether the client reads ``Task.volumes``."""
+
     def capabilities(self, without: Collection[str] = ()) -> Capabilities:
         """Return what the service's Raft can do. ``without``: ``raft.without``."""
         found = self.full_capabilities
@@ -124,6 +127,11 @@ class ServerKind:
     gossips = False
     """Whether the tasks also use :meth:`more_peer_ports` with UDP."""
 
+    calls_peer_port = False
+    """Whether the client also connects to ``raft.peer_port``."""
+    own_libraries: tuple[str, ...] = ()
+    """The libraries that are left out of every other kind's Lambda layer."""
+
     def is_called(self, configuration: Configuration) -> bool:
         """Whether the client calls the nodes."""
         return True
@@ -157,6 +165,13 @@ class ServerKind:
     """The variables and options that fix a node's id, or list the members."""
     has_raft_check = False
     """Whether ``raft check --dialect`` offers this kind. Then it needs :meth:`raft_check`."""
+    raft_check_reads_file = False
+    """Whether ``raft check`` accepts ``--api`` for this kind."""
+
+    def replaces_preset(self, tasks: int, variables: Collection[str]) -> bool:
+        """Whether ``init`` prefers this kind to the preset of the same name, for a service with
+        that many tasks and these environment variables."""
+        return True
 
     def may_lose_disk(self, settings: Settings) -> bool | None:
         """Return :attr:`rejoins_on_empty_disk`, unless the configuration knows better."""
@@ -184,6 +199,12 @@ class ServerKind:
 
     def judge_task(self, settings: Settings, definition: Mapping[str, Any]) -> Iterable[Finding]:
         """The same for a whole task definition."""
+        return ()
+
+    def judge_node(
+        self, settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
+    ) -> Iterable[Finding]:
+        """The same for a static node's container, given its persistent mount points."""
         return ()
 
     def checks(self) -> ModuleType | None:

@@ -15,6 +15,8 @@ pytestmark = pytest.mark.seam("parts")
 
 SEAMS = {"command", *SERVERS, *ENGINES, "postgres", "action", "aws-cli", "wheel", "browser"}
 """``command``: the command, the packaged functions, the state machines and a real etcd."""
+ONLY_NIGHTLY = {"kafka"}
+"""CI must not need Maven, so it tests the Kafka adapter with recorded responses."""
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +44,7 @@ def test_no_row_is_unused(cases):
 
 def test_each_seam_is_in_a_quick_run(cases):
     marks = {mark for case in cases if case.suite != SLOW for mark in case.marks}
-    assert {f"seam:{name}" for name in SEAMS} - marks == set()
+    assert {f"seam:{name}" for name in SEAMS - ONLY_NIGHTLY} - marks == set()
 
 
 def test_ci_runs_the_schedules_that_found_bugs_and_both_deployment_modes(cases):

@@ -34,6 +34,8 @@ ENDS = {
 def stories():
     """Each server plays its story once, shared between its shapes."""
     for name in NAMES:
+        if name == "kafka":  # test_kafka.py rehearses it
+            continue
         if name not in registry.SERVERS:  # it has one shape; test_declared.py has its good day
             yield name, SERVICE_PER_NODE, "bad stopped leader"
             continue

@@ -39,7 +39,7 @@ def test_services_are_recognised_and_the_doctor_finds_no_fault(server, known_by,
     assert (drafted.raft.dialect, drafted.raft.port) == (server, ports[-1])
     assert drafted.membership == "static"
     if known_by == "ports":
-        assert [name for name, one in account.doctor(file).items() if one["state"] == "fail"] == []
+        assert [name for name, one in account.doctor(file).items() if one["state"] == "ng"] == []
 
 
 @pytest.mark.slow

@@ -430,7 +430,8 @@ class Rehearsal:
         )  # the periodic reconciler may be quick
         seen = self.observer.snapshot()
         voters = [m for m in seen.members if m.standing is RaftRole.VOTER and m.answering]
-        up = len(voters) in (nodes, wanted) and any(m.is_leader for m in voters)
+        voting = self.program.server.count_voters(nodes) if self.program.server else nodes
+        up = len(voters) in (voting, wanted) and any(m.is_leader for m in voters)
         if (self.program.observed and not up) or self._founding():
             return False
         return self.options.rolls or self._healthy(nodes)

@@ -115,7 +115,7 @@ def _run(options: argparse.Namespace) -> int:
         )
     starter.refuse_existing(target, "use --config to choose a different file")
     name, left = short_name(options.name or Path.cwd().name), ()
-    preset = options.server or ""
+    preset = "" if options.server in registry.SERVERS else options.server or ""
     which = "" if target == default_configuration() else f" --config {target}"
     if options.server and not options.from_service:
         files = {
@@ -124,7 +124,7 @@ def _run(options: argparse.Namespace) -> int:
         }
         then = f"run `quorumshift rehearse{which}`"
         if options.server in presets.names():
-            left = presets.caveats(options.server)
+            left = presets.caveats(preset)
             then = f"resolve the TO DO comments in the file, then run `quorumshift doctor{which}`"
     else:
         text, left, preset = (

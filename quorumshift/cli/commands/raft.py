@@ -80,7 +80,8 @@ def _add_how_to_ask(verb: Any) -> None:
         "--api",
         type=Path,
         metavar="FILE",
-        help="query the nodes using the [raft.http] or [raft.declared] settings in this file",
+        help="query the nodes using the [raft.http], [raft.kafka] or [raft.declared] settings in "
+        "this file",
     )
     verb.add_argument(
         "--secret-file",
@@ -191,7 +192,8 @@ def _refuse_misplaced(options: argparse.Namespace) -> None:
         )
     if options.max_learners < 1:
         raise InvalidRequest("--max-learners must be at least 1")
-    if options.api and options.dialect not in (mapped := (registry.OWN_RAFT, registry.ANY_SERVER)):
+    mapped = [name for name, kind in _kinds().items() if kind.raft_check_reads_file]
+    if options.api and options.dialect not in mapped:
         raise InvalidRequest(f"--api requires --dialect {' or '.join(mapped)}")
     for key in ("without", "grpc", "max_learners"):  # each stands for the key of that name
         owners = [one.name for one in _kinds().values() if f"raft.{key}" in one.own_keys.exclusive]

@@ -97,7 +97,7 @@ class Report:
     sole_copies: tuple[str, ...] = ()
     """The names of data that no other node has (see ``ports.raft.Draining``)."""
     cannot_leave: bool = False
-    """Whether some of its data may live on no other member. Other nodes then go first."""
+    """Whether other nodes should go first, for example because only this one has some data."""
     cluster: str = ""
     """The id of its cluster; empty: the server has none."""
     damaged: tuple[str, ...] = ()
@@ -156,8 +156,8 @@ class RaftView:
     incomplete: tuple[str, ...] = ()
     """Why no healthy node can be spared yet, a sentence each: further Raft groups lack replicas."""
     warnings: Mapping[str, str] = field(default_factory=dict)
-    """Risky settings of the running servers → what to do. ``doctor`` and ``raft check`` show them,
-    and they stop nothing."""
+    """Risky settings of the running servers → what to do. ``doctor``, ``plan`` and ``raft check``
+    show them, and they stop nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,6 +191,8 @@ class Task:
     """The names of its containers that pass their health check."""
     containers: tuple[str, ...] = ()
     """The names of all its containers."""
+    volumes: tuple[str, ...] = ()
+    """Where its server's container mounts persistent volumes; see ``ServerKind.needs_volumes``."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import cache
+from functools import cache, partial
 from types import MappingProxyType
 from typing import TYPE_CHECKING, cast
 
@@ -65,9 +65,12 @@ class Rolling(Engine):
     def discovery(self, context: Context) -> Fleet:
         from quorumshift.adapters.aws.ecs.instances import EcsInstances
         from quorumshift.guard.aws.fleet import Fleet
+        from quorumshift.guard.fitness import find_volumes
+        from quorumshift.registry import server_kind
 
         settings, ecs = context.settings, context.client("ecs")
         instances = EcsInstances(ecs, context.client("ec2"), settings.cluster)
+        needs_volumes = server_kind(settings.dialect).needs_volumes
         return Fleet(
             ecs,
             settings.cluster,
@@ -75,6 +78,7 @@ class Rolling(Engine):
             *(settings.container, *settings.other_containers),
             locate=lambda task: instances.address(task, settings.raft_port),
             pace=None if context.executions else context.clock,
+            find_volumes=partial(find_volumes, settings) if needs_volumes else None,
         )
 
     def messages(self, settings: Settings) -> GuardMessages:

@@ -86,9 +86,11 @@ class Fleet:
         *aliases: str,
         locate: Callable[[Mapping[str, Any]], str] = lambda task: "",
         pace: Clock | None = None,
+        find_volumes: Callable[[Mapping[str, Any]], tuple[str, ...]] | None = None,
     ) -> None:
         """``aliases``, ``locate``: see :class:`EcsService`. ``pace``: for a function, which lists
-        again and again."""
+        again and again. ``find_volumes``: returns ``Task.volumes`` for a task definition."""
+        self._find_volumes = find_volumes
         self._pace = pace
         self._ecs = ecs
         self._cluster = cluster
@@ -263,9 +265,14 @@ class Fleet:
         )
         outdated = frozenset().union(*(service.outdated for service in service_tasks))
         current = Colour.GREEN if deploying or outdated else Colour.BLUE
+        volumes = self._read_volumes(read)
         joined = Roster(
             tasks=tuple(
-                replace(task, colour=Colour.BLUE if task.arn in outdated else current)
+                replace(
+                    task,
+                    colour=Colour.BLUE if task.arn in outdated else current,
+                    volumes=volumes.get(task.arn, ()),
+                )
                 for roster in rosters
                 for task in roster.tasks
             ),
@@ -278,6 +285,17 @@ class Fleet:
             unreadable=tuple(tag for roster in rosters for tag in roster.unreadable),
         )
         return joined, service_tasks
+
+    def _read_volumes(self, read: Listings) -> dict[str, tuple[str, ...]]:
+        """Return the persistent mount points of each task whose revision still exists."""
+        if self._find_volumes is None:
+            return {}
+        return {
+            task["taskArn"]: self._find_volumes(self.definition(task["taskDefinitionArn"]))
+            for listing in read.values()
+            for task in listing.tasks
+            if self.planned(task["taskDefinitionArn"]).keeps_data
+        }
 
     def roster(self, deployment: str | None) -> Roster:
         """See ``ports.TaskDiscovery``."""

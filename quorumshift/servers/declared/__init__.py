@@ -80,6 +80,7 @@ class Declared(ServerKind):
 
     manual = "docs/servers/any-server.md"
     has_raft_check = True
+    raft_check_reads_file = True
 
     def may_lose_disk(self, settings: Settings) -> bool:
         return bool(settings.raft_options.empty_disk)

@@ -8,6 +8,7 @@ import tomllib
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from quorumshift.config.choices import SERVERS
 from quorumshift.config.reading import load_raft
 from quorumshift.doctor.checks import Checklist, Group, PendingStacks, check
 from quorumshift.doctor.expected import Expected
@@ -92,11 +93,14 @@ def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     raft, table = expected.raft, expected.raft.options
     _flag_broken_checks(checks, table, expected.redeploy)
     if table.server in EXPERIMENTAL:
+        fix = "try a deployment and a rollback in staging first"
+        if table.server in SERVERS:
+            fix += f", or switch to the built-in support (`quorumshift manual {table.server}`)"
         checks.warn(
             "experimental preset",
             f"the {table.server} preset is experimental, and has not been tested against a real "
             "server",
-            "try a deployment and a rollback in staging first",
+            fix,
         )
     if limits := limits_of_preset(table.server):
         checks.warn("preset limits", limits, "see `quorumshift manual any-server#presets`")

@@ -55,6 +55,7 @@ class Http(ServerKind):
     # Doctor, probe and adoption
 
     has_raft_check = True
+    raft_check_reads_file = True
 
     def raft_check(
         self, options: Namespace, nodes: Nodes, access: Access

@@ -78,7 +78,9 @@ class RollingAws(Aws):
         if self._service.shape.static:
             definition = found["taskDefinition"]
             definition["volumes"] = [{"name": "data", "efsVolumeConfiguration": {}}]
-            definition["containerDefinitions"][0]["mountPoints"] = [{"sourceVolume": "data"}]
+            definition["containerDefinitions"][0]["mountPoints"] = [
+                {"sourceVolume": "data", "containerPath": "/data"}
+            ]
         return found
 
     def _update(self, service: str, taskDefinition: str = "", **more: Any) -> dict[str, Any]:

@@ -218,7 +218,7 @@ def test_all_alarms_of_the_services_hold_between_nodes(file):
 
 
 @pytest.mark.parametrize("names", [NODES, ("ledger",)])
-@pytest.mark.parametrize(("image", "port"), [("apache/kafka:3.9.0", 9092), ("rabbitmq:4.1", 5672)])
+@pytest.mark.parametrize(("image", "port"), [("mongo:8.0", 27017), ("rabbitmq:4.1", 5672)])
 def test_an_unknown_server_is_not_taken_for_etcd(file, names, image, port):
     account = RollingAccount(*names)
     for name in names:

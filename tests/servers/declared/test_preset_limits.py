@@ -45,7 +45,10 @@ def test_init_and_doctor_say_what_is_not_checked(name, file, capsys):
     main(["init", "--server", name, "--config", str(file.with_name("new.toml"))])
     from_scratch = capsys.readouterr().err
     account = running(f"{presets.signs(name)[0][0]}:1", 1)
-    for output in (from_scratch, *init_and_doctor(account, file)):
+    outputs = [*init_and_doctor(account, file)]
+    if name != "kafka":  # `init --server kafka` chooses the built-in adapter
+        outputs.append(from_scratch)
+    for output in outputs:
         assert f"the {name} preset doesn't check" in output
         assert (f"the {name} preset is experimental" in output) == (name not in TESTED)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorumshift import registry
 from quorumshift.adopt import presets
 from quorumshift.cli.main import main
 from quorumshift.config import load
@@ -32,7 +33,7 @@ def running(image, port):
     return account
 
 
-@pytest.mark.parametrize("name", presets.names())
+@pytest.mark.parametrize("name", [name for name in presets.names() if name not in registry.SERVERS])
 def test_a_preset_loads_and_says_whether_it_has_run(name, file, capsys):
     assert main(["init", "--server", name, "--name", "db", "--config", str(file)]) == 0
     settings = Settings.unprovisioned(load(file))

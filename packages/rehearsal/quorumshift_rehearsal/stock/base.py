@@ -129,6 +129,10 @@ class StockServer:
         """Return the installed version, such as ``1.7.3``. Raises ``CannotStart``."""
         raise NotImplementedError
 
+    def count_voters(self, nodes: int) -> int:
+        """Return how many nodes vote in a cluster of this size."""
+        return nodes
+
     def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
         """Return the keys that the rehearsal changes. They win over its own changes."""
         return {}

@@ -1,0 +1,108 @@
+"""Apache Kafka in KRaft mode, unmodified. The adapter only reads.
+
+Brokers need locks as much as controllers do, but they don't vote. So the guard treats each task as
+it treats a declared server's: the adapter reports whether it is ready, and whether it may stop.
+
+``connection`` speaks the protocol, ``client`` turns responses into the types in ``model``,
+``control`` chooses which nodes to query, and ``view`` applies the safety rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.config.keys import OwnKeys
+from quorumshift.domain.cluster.policy import Capabilities, Finding
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.servers.base import ServerKind
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from quorumshift.adapters.access import Access
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.settings import Settings
+    from quorumshift.doctor.checks import Group
+    from quorumshift.ports.raft import RaftControl
+    from quorumshift.probe.nodes import Nodes
+    from quorumshift.servers.base import AwsClients
+
+
+class Kafka(ServerKind):
+    name = "kafka"
+
+    # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        from quorumshift.servers.kafka.config import KEYS
+
+        return KEYS
+
+    counts_votes = False
+
+    # Running
+
+    full_capabilities = Capabilities(
+        name=name,
+        learners_at_a_time=0,
+        leadership_transfer=False,
+        removal=False,
+        membership_list=False,
+    )
+    needs_volumes = True
+
+    def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        _require_library()
+        from quorumshift.servers.kafka.client import KafkaClient
+        from quorumshift.servers.kafka.control import KafkaNodes
+
+        ports = settings.raft_port, settings.raft_peer_port
+        client = KafkaClient(*ports, settings.raft_options, access)
+        return KafkaNodes(client, self.full_capabilities)
+
+    # Provisioning
+
+    calls_peer_port = True
+    own_libraries = ("kafka-python",)
+
+    def needs_libraries(self, configuration: Configuration) -> bool:
+        return True
+
+    # Doctor, probe and adoption
+
+    manual = "docs/servers/kafka.md"
+    has_raft_check = True
+    raft_check_reads_file = True
+
+    def replaces_preset(self, tasks: int, variables: Collection[str]) -> bool:
+        return tasks == 1 and not any(name.endswith("_ZOOKEEPER_CONNECT") for name in variables)
+
+    def may_lose_disk(self, settings: Settings) -> bool:
+        return bool(settings.raft_options.empty_disk)
+
+    def judge_node(
+        self, settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
+    ) -> Iterable[Finding]:
+        from quorumshift.servers.kafka.revisions import judge
+
+        return judge(settings, container, volumes)
+
+    def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Group]:
+        _require_library()
+        from quorumshift.servers.kafka.doctor import check_nodes
+
+        return check_nodes(options, nodes, access, self.full_capabilities)
+
+
+def _require_library() -> None:
+    try:
+        import kafka.protocol.sasl  # noqa: F401 # older versions don't have this module
+    except ImportError:
+        raise InvalidRequest(
+            "the Kafka client library is not installed: pip install 'kafka-python~=3.0.13'"
+        ) from None
+
+
+KIND = Kafka()

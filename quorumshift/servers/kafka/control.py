@@ -1,0 +1,160 @@
+"""Observes a Kafka cluster in three rounds: the quorum, each node's ID, and the partitions."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from functools import reduce
+from typing import Any, NoReturn, TypeVar
+
+from quorumshift.adapters.connection import CallFailed, Untrusted, in_parallel
+from quorumshift.domain.cluster.observation import Colour, RaftView, Task
+from quorumshift.domain.cluster.policy import Capabilities
+from quorumshift.domain.errors import ChangeRefused
+from quorumshift.servers.kafka.client import KafkaClient
+from quorumshift.servers.kafka.connection import Denied, Unusable
+from quorumshift.servers.kafka.model import Cluster, Contact, Failure, Metadata, Quorum, Server
+from quorumshift.servers.kafka.view import build_view
+from quorumshift.servers.statuses import unasked
+
+_SOURCES = 2
+"""How many brokers are asked for the partitions. Each responds from its own cache, which can be
+stale, so a replica counts as in sync only if both list it."""
+_T = TypeVar("_T")
+
+
+class KafkaNodes:
+    """Implements ``ports.RaftControl``, without any changes."""
+
+    def __init__(self, client: KafkaClient, dialect: Capabilities) -> None:
+        self.dialect = dialect
+        self._client = client
+        self._last_ids: dict[str, list[int]] = {}
+        """Tried first, because a node logs each request for another node's ID."""
+
+    def observe_tasks(self, tasks: Sequence[Task]) -> RaftView:
+        """Report whether each task is ready, and whether it may stop."""
+        addresses = [task.address for task in tasks]
+        if tasks and (view := unasked(addresses, self._client.access.refresh)):
+            return view
+        locked = {task.address for task in tasks if task.locked_until}
+        return build_view(self.read_cluster(addresses, locked), tasks)
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        """The same without ECS, so no task is known to have a volume."""
+        return self.observe_tasks([Task("", at, Colour.BLUE, ready=True) for at in addresses])
+
+    def read_cluster(self, addresses: Sequence[str], locked: Collection[str] = ()) -> Cluster:
+        """Query the nodes. The ``locked`` ones were in the cluster before any replacement."""
+        failures: dict[str, Failure] = {}
+        contacts = _ask_each(self._client.contact, addresses, failures)
+        failures |= _find_strangers(contacts, locked)
+        contacts = _without(contacts, failures)
+        quorum = _choose_quorum(contacts.values())
+        if quorum is None:
+            leaderless = Failure("no active controller was found, so the KRaft quorum may be lost")
+            return Cluster(failures=failures | dict.fromkeys(contacts, leaderless))
+        ids = sorted(quorum.lag_ms)
+
+        def read_server(at: str) -> Server:
+            return self._client.read_server(contacts[at], (self._last_ids.get(at, []), ids))
+
+        servers = _ask_each(read_server, list(contacts), failures)
+        self._last_ids = {at: [server.node_id] for at, server in servers.items()}
+        for server in servers.values():
+            if server.node_id == quorum.leader:
+                quorum = replace(quorum, fetch_timeout_ms=server.fetch_timeout_ms)
+        waiting = _rank_sources(servers, quorum, locked)
+        stored = frozenset[str]().union(*(servers[at].stored_topics for at in waiting))
+
+        def read_metadata(at: str) -> Metadata:
+            return self._client.read_metadata(contacts[at], stored)
+
+        found = _ask_each(read_metadata, waiting[:_SOURCES], failures)
+        if len(found) < _SOURCES:  # one broken broker must not block its own replacement
+            found |= _ask_each(read_metadata, waiting[_SOURCES : _SOURCES + 1], failures)
+        metadata = reduce(_merge_metadata, found.values()) if found else None
+        return Cluster(_without(servers, failures), failures, quorum, metadata)
+
+    def _refuse(self, *_: Any, **__: Any) -> NoReturn:
+        raise ChangeRefused("quorumshift never changes the members of a Kafka cluster")
+
+    admit = promote = transfer = remove = _refuse
+
+
+def _ask_each(
+    read: Callable[[str], _T], addresses: Sequence[str], failures: dict[str, Failure]
+) -> dict[str, _T]:
+    """Return the results by address, and add the other addresses to ``failures``."""
+
+    def attempt(address: str) -> _T | Failure:
+        try:
+            return read(address)
+        except Untrusted as error:
+            why = f'{str(error).rstrip(".")}. Check raft.tls_name, and "ca" in raft.secret'
+            return Failure(why, denied=True)
+        except CallFailed as error:
+            return Failure(str(error), isinstance(error, Unusable), isinstance(error, Denied))
+
+    results = {}
+    for address, result in zip(addresses, in_parallel(attempt, addresses), strict=True):
+        if isinstance(result, Failure):
+            failures[address] = result
+        else:
+            results[address] = result
+    return results
+
+
+def _without(found: Mapping[str, _T], addresses: Collection[str]) -> dict[str, _T]:
+    return {address: value for address, value in found.items() if address not in addresses}
+
+
+def _find_strangers(contacts: Mapping[str, Contact], locked: Collection[str]) -> dict[str, Failure]:
+    """Find the brokers whose cluster ID differs from that of most locked brokers."""
+    ids = {address: contact.cluster for address, contact in contacts.items() if contact.cluster}
+    sizes = Counter(ids.values())
+    locks = Counter(cluster for address, cluster in ids.items() if address in locked)
+    ours = max(sizes, key=lambda cluster: (locks[cluster], sizes[cluster]), default="")
+    return {
+        address: Failure(f"its cluster ID is {cluster} instead of {ours}")
+        for address, cluster in ids.items()
+        if cluster != ours
+    }
+
+
+def _choose_quorum(contacts: Collection[Contact]) -> Quorum | None:
+    """Return the newest description. A controller that was formatted with ``--standalone`` on an
+    empty disk leads a quorum of its own, so the number of voters comes before the epoch."""
+    quorums = (contact.quorum for contact in contacts if contact.quorum)
+    return max(quorums, key=lambda quorum: (len(quorum.voters), quorum.epoch), default=None)
+
+
+def _rank_sources(
+    servers: Mapping[str, Server], quorum: Quorum, locked: Collection[str]
+) -> list[str]:
+    """Return the brokers with current metadata. A replacement comes first, because its metadata
+    can't be from before its own restart."""
+    ranked = sorted(
+        (not quorum.is_caught_up(server.node_id), address in locked, address)
+        for address, server in servers.items()
+        if server.is_broker and quorum.is_following(server.node_id)
+    )
+    return [address for *_, address in ranked]
+
+
+def _merge_metadata(first: Metadata, second: Metadata) -> Metadata:
+    """Combine two brokers' metadata, keeping the more cautious value wherever they differ."""
+    merged = {(partition.topic, partition.number): partition for partition in first.partitions}
+    for partition in second.partitions:
+        key = partition.topic, partition.number
+        other = merged.setdefault(key, partition)
+        if other != partition:
+            merged[key] = partition._replace(
+                replicas=tuple(dict.fromkeys((*partition.replicas, *other.replicas))),
+                in_sync=tuple(node for node in partition.in_sync if node in other.in_sync),
+                minimum=max(partition.minimum, other.minimum),
+                has_leader=partition.has_leader or other.has_leader,
+                disputed=tuple({*partition.in_sync} ^ {*other.in_sync}),
+            )
+    return Metadata(first.brokers & second.brokers, list(merged.values()))

@@ -1,0 +1,77 @@
+"""Checks the Kafka settings in a container's environment, before the node ever runs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.config.keys import TLS_OFF
+from quorumshift.domain.cluster.policy import Finding
+from quorumshift.servers.kafka.config import PAGE
+from quorumshift.servers.kafka.model import is_on_volume
+
+if TYPE_CHECKING:
+    from quorumshift.config.settings import Settings
+
+
+def judge(
+    settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
+) -> Iterator[Finding]:
+    """Yield the problems. ``volumes`` are the container's persistent mount points."""
+    values = {  # Bitnami's image has the longer prefix
+        re.sub("^KAFKA_(CFG_)?", "", variable["name"]): variable.get("value", "")
+        for variable in container.get("environment") or ()
+        if variable["name"].startswith("KAFKA_")
+    }
+    yield from _judge_storage(values, volumes, empty_disk=settings.raft_options.empty_disk)
+    yield from _judge_listener(values, settings)
+
+
+def _judge_storage(
+    values: Mapping[str, str], volumes: Collection[str], *, empty_disk: bool
+) -> Iterator[Finding]:
+    name = "Kafka storage"
+    roles = values.get("PROCESS_ROLES")
+    if empty_disk and roles == "broker":
+        return
+    directories = values.get("LOG_DIRS") or values.get("LOG_DIR")
+    if metadata := values.get("METADATA_LOG_DIR"):
+        has_partitions = directories and roles != "controller"
+        directories = f"{directories},{metadata}" if has_partitions else metadata
+    fix = "set KAFKA_LOG_DIRS to a directory on the persistent volume"
+    if not volumes:
+        if empty_disk:  # otherwise the guard's own check of the disk fails
+            yield Finding(
+                name,
+                "a controller that restarts with an empty disk can lose committed metadata",
+                "add a persistent volume, or set KAFKA_PROCESS_ROLES=broker on a broker-only node",
+            )
+    elif not directories:
+        problem = "KAFKA_LOG_DIRS is not set, and Kafka stores its data under /tmp by default"
+        yield Finding(name, problem, f"{fix}, unless your image already does", unsure=True)
+    elif not is_on_volume(directories.split(","), volumes):
+        yield Finding(name, f"{directories} is not on a persistent volume", fix)
+
+
+def _judge_listener(values: Mapping[str, str], settings: Settings) -> Iterator[Finding]:
+    name = "Kafka listener"
+    key, port = "raft.port", settings.raft_port
+    if values.get("PROCESS_ROLES") == "controller":
+        key, port = "raft.peer_port", settings.raft_peer_port
+    listeners = values.get("LISTENERS", "")
+    if not (listener := re.search(rf"([\w-]+)://[^,]*:{port}\b", listeners)):
+        if listeners:
+            problem = f"KAFKA_LISTENERS has no listener on port {port}"
+            yield Finding(name, problem, f"set {key} to the listener's port", unsure=True)
+        return
+    mapping = values.get("LISTENER_SECURITY_PROTOCOL_MAP", "")
+    protocol = dict(re.findall(r"([\w-]+):(\w+)", mapping)).get(listener[1]) or listener[1]
+    missing = []
+    if protocol in ("SSL", "SASL_SSL") and settings.raft_tls == TLS_OFF:
+        missing.append("raft.tls")
+    if protocol.startswith("SASL_") and not settings.raft_secret:
+        missing.append("raft.secret")
+    if missing:
+        fix = f"set {' and '.join(missing)} ({PAGE})"
+        yield Finding(name, f"the listener on port {port} uses {protocol}", fix, unsure=True)

@@ -1,0 +1,208 @@
+"""Decides whether each Kafka node is ready, and whether it may stop.
+
+The rules follow Strimzi's ``KafkaQuorumCheck`` and ``KafkaAvailability``. A node's complaint is
+about that node alone, so that the guard can tell which one to replace.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Sequence
+
+from quorumshift.domain.cluster.observation import (
+    Membership,
+    RaftMember,
+    RaftRole,
+    RaftView,
+    Report,
+    Task,
+)
+from quorumshift.domain.cluster.observation import quorum as majority
+from quorumshift.servers.kafka.model import Cluster, Failure, Partition, Server, is_on_volume
+
+_MOST_TOPICS = 20
+"""How many topics a warning names."""
+_UNKNOWN_COPIES = "it has no persistent volume, and may hold the only copy of a partition"
+
+
+def build_view(cluster: Cluster, tasks: Sequence[Task]) -> RaftView:
+    """Return a report for each task. As with a declared server, a node's ID is its address."""
+    if tasks and (reasons := _explain_unreadable(cluster)):
+        return RaftView((), Membership.UNKNOWN, {}, reasons)
+    rules = Rules(cluster)
+    reports = {task.address: report for task in tasks if (report := rules.report(task))}
+    members = tuple(RaftMember(task.address, task.address, RaftRole.VOTER) for task in tasks)
+    return RaftView(members, Membership.DECLARED, reports, warnings=dict(rules.warn(tasks)))
+
+
+def _explain_unreadable(cluster: Cluster) -> tuple[str, ...]:
+    """Return the reasons if no node responded, or if access errors hide the cluster's state."""
+    failures = cluster.failures
+    denied = {address: failure for address, failure in failures.items() if failure.denied}
+    if denied and cluster.metadata is None and (len(denied) > 1 or not cluster.servers):
+        failures = denied
+    elif cluster.servers or any(failure.responded for failure in failures.values()):
+        return ()
+    addresses = defaultdict(list)
+    for address, failure in sorted(failures.items()):
+        addresses[failure.why].append(address)
+    return tuple(f"{', '.join(group)}: {why}." for why, group in addresses.items())
+
+
+class Rules:
+    """The safety rules for one observation."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._quorum = cluster.quorum
+        self._partitions = cluster.metadata.partitions if cluster.metadata else ()
+        self._hosted: dict[int, list[Partition]] = defaultdict(list)
+        for partition in self._partitions:
+            for node_id in partition.replicas:
+                self._hosted[node_id].append(partition)
+        self._claims = Counter(server.node_id for server in cluster.servers.values())
+        voters = self._quorum.voters if self._quorum else ()
+        self._unclaimed = sorted({*voters, *self._hosted} - self._claims.keys())
+
+    def report(self, task: Task) -> Report | None:
+        """Return a task's report, or ``None`` if it didn't respond and nothing depends on it."""
+        leads = False
+        if server := self._cluster.servers.get(task.address):
+            unready = self.explain_unready(server)
+            keeps_data = not server.is_broker or is_on_volume(server.log_dirs, task.volumes)
+            needed = self.explain_needed(server.node_id, keeps_data=keeps_data)
+            leads = self._quorum is not None and server.node_id == self._quorum.leader
+        else:
+            failure = self._cluster.failures[task.address]
+            unready = failure.why
+            needed = self._explain_unread_needed(task, failure)
+            if not (failure.responded or needed):
+                return None
+        if unready and needed:  # the guard shows only the complaint of a node that has one
+            unready = f"{unready}. It is not safe to stop: {needed}"
+        return Report(
+            raft_id=task.address,
+            term=0,
+            leader=task.address if leads else None,
+            last_index=0,
+            applied_index=0,
+            complaint=unready and f"is not ready: {unready}",
+            needed=needed and f"is not safe to stop: {needed}",
+            cannot_leave=leads,  # otherwise the guard would sort by availability zone first
+        )
+
+    def explain_unready(self, server: Server) -> str:
+        """Return why a node isn't ready, or an empty string."""
+        node_id = server.node_id
+        if self._claims[node_id] > 1:
+            return f"another task also has node.id {node_id}"
+        if not (self._quorum and self._quorum.is_following(node_id)):
+            return f"node {node_id} hasn't caught up with the active controller"
+        if not server.is_broker:
+            return ""
+        if self._cluster.metadata is None:
+            return "no broker returned current partition metadata"
+        if node_id not in self._cluster.metadata.brokers:
+            return f"broker {node_id} is fenced"
+        if behind := [each.name for each in self._hosted[node_id] if node_id not in each.in_sync]:
+            return f"broker {node_id} is out of sync for partition {_list_names(behind)}"
+        return ""
+
+    def explain_needed(self, node_id: int, *, keeps_data: bool) -> str:
+        """Return why a node must not stop now, or an empty string."""
+        return (
+            ("" if keeps_data else self._explain_data_loss(node_id))
+            or self._explain_quorum_loss(node_id)
+            or self._explain_write_loss(node_id)
+        )
+
+    def _explain_unread_needed(self, task: Task, failure: Failure) -> str:
+        """A task that we can't read may be any node that no other task has claimed. One without a
+        lock is a replacement that never became ready, which must not block its own rollback."""
+        if not task.locked_until:
+            return ""
+        if failure.denied:
+            return "the guard can't check it"
+        # Its log.dirs is unknown. If another broker's isn't on this task's volumes, assume neither.
+        brokers = [server for server in self._cluster.servers.values() if server.is_broker]
+        keeps_data = bool(task.volumes) and all(
+            is_on_volume(broker.log_dirs, task.volumes) for broker in brokers
+        )
+        if not keeps_data and self._cluster.metadata is None:
+            return _UNKNOWN_COPIES
+        reasons = (self.explain_needed(node, keeps_data=keeps_data) for node in self._unclaimed)
+        return next(filter(None, reasons), "")
+
+    def _explain_data_loss(self, node_id: int) -> str:
+        if self._cluster.metadata is None:
+            return _UNKNOWN_COPIES
+        if only := [each.name for each in self._hosted[node_id] if {*each.in_sync} <= {node_id}]:
+            return (
+                f"broker {node_id} has the only current copy of partition {_list_names(only)}, and "
+                "its log.dirs isn't on a persistent volume"
+            )
+        return ""
+
+    def _explain_quorum_loss(self, node_id: int) -> str:
+        quorum = self._quorum
+        if not (quorum and node_id in quorum.voters and quorum.is_following(node_id)):
+            return ""
+        others = sum(map(quorum.is_caught_up, quorum.voters - {node_id}))
+        if others >= (required := majority(len(quorum.voters))):
+            return ""
+        return (
+            f"without controller {node_id}, only {others} of {len(quorum.voters)} voters would be "
+            f"caught up ({required} required)"
+        )
+
+    def _explain_write_loss(self, node_id: int) -> str:
+        at_risk = [
+            each.name
+            for each in self._hosted[node_id]
+            if each.tolerates_restart and each.has_leader
+            if node_id in (*each.in_sync, *each.disputed)
+            if len({*each.in_sync} - {node_id}) < each.minimum
+        ]
+        if not at_risk:
+            return ""
+        return (
+            f"without broker {node_id}, partition {_list_names(at_risk)} would be below "
+            "min.insync.replicas"
+        )
+
+    def warn(self, tasks: Sequence[Task]) -> Iterator[tuple[str, str]]:
+        """Yield each lasting risk, with what to do about it."""
+        if topics := {each.topic for each in self._partitions if not each.tolerates_restart}:
+            yield (
+                "these topics have no replica to spare, so acks=all writes to them fail while one "
+                f"of their brokers restarts: {_list_names(topics, _MOST_TOPICS)}",
+                "give them more replicas than min.insync.replicas. The guard doesn't wait for them",
+            )
+        if topics := set(self._find_single_copies(tasks)):
+            yield (
+                "these topics have their only replica on a broker without a persistent volume: "
+                f"{_list_names(topics, _MOST_TOPICS)}",
+                "add replicas or delete the topics. Until then, deployments wait at that broker",
+            )
+        if self._quorum and majority(len(self._quorum.voters)) == len(self._quorum.voters):
+            yield (
+                "the KRaft quorum can't tolerate the restart of any controller",
+                "run at least three controllers. Until then, deployments wait at a controller",
+            )
+        if self._unclaimed and not self._cluster.failures:
+            yield (
+                f"no task was found for these node IDs: {', '.join(map(str, self._unclaimed))}",
+                "unless they are restarting, add their ECS services to cluster.services",
+            )
+
+    def _find_single_copies(self, tasks: Sequence[Task]) -> Iterator[str]:
+        for task in tasks:
+            server = self._cluster.servers.get(task.address)
+            if server and not is_on_volume(server.log_dirs, task.volumes):
+                hosted = self._hosted[server.node_id]
+                yield from (each.topic for each in hosted if len(each.replicas) == 1)
+
+
+def _list_names(names: Collection[str], most: int = 1) -> str:
+    shown = ", ".join(sorted(names)[:most])
+    return f"{shown} and {len(names) - most:,} more" if len(names) > most else shown

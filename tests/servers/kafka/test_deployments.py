@@ -1,0 +1,153 @@
+"""Simulated deployments that apply the Kafka adapter's rules to a modelled cluster."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift import registry
+from quorumshift.adapters.access import Access
+from quorumshift.servers.kafka import KIND
+from quorumshift.servers.kafka.client import KafkaClient
+from quorumshift.servers.kafka.config import KafkaOptions
+from quorumshift.servers.kafka.control import KafkaNodes
+from quorumshift.servers.kafka.model import Cluster, Failure, Metadata, Partition, Quorum, Server
+from tests.crash.rolling.judges import OLD
+from tests.crash.rolling.world import RollingWorld
+from tests.engines.rolling.terminal import terminal
+
+pytestmark = pytest.mark.extended
+
+ALL = (1, 2, 3)
+
+
+class World(RollingWorld):
+    """Another tool deploys to three services."""
+
+    def __init__(self, replicates, partitions=(), log_dir="/data"):
+        self.replicates = replicates
+        self.partitions = partitions
+        self.log_dir = log_dir
+        super().__init__(engine="rolling:static,declared,outside")
+        self.original = list(self.service.tasks)
+
+    def _make_settings(self, engine):
+        return replace(super()._make_settings(engine), dialect="kafka", raft_options=KafkaOptions())
+
+    def _wrapped(self, raft):
+        return registry.engine("rolling").raft(self, ModelledNodes(self, raft))
+
+    def play(self, minutes=60):
+        """Return how the execution ended, or ``None`` if it's still running."""
+        with self._wired():
+            self.begin("one", {})
+            self.hub.run(lambda: self.first.status not in ("NONE", "RUNNING"), minutes * 60)
+            self.hub.close()
+        return self.first.ended and self.first.ended.at
+
+    @property
+    def untouched(self):
+        return [n for n, task in enumerate(self.original, 1) if task in self.service.tasks]
+
+    @property
+    def notifications(self):
+        return " ".join(word for *_, text in self.aws.messages for word in text.split())
+
+
+class ModelledNodes(KafkaNodes):
+    def __init__(self, world, raft):
+        super().__init__(KafkaClient(0, 0, KafkaOptions(), Access()), KIND.full_capabilities)
+        self._world = world
+        self._raft = raft
+
+    def read_cluster(self, addresses, locked=()):
+        world = self._world
+        ids = {task.set.group: n for n, task in enumerate(world.original, 1)}
+        responding = self._raft.observe(addresses).reports
+        up = {
+            ids[task.set.group]: task for task in world.service.tasks if task.address in responding
+        }
+        in_sync = tuple(
+            n for n, task in up.items() if world.replicates(n, task.set.revision == OLD)
+        )
+        servers = {task.address: Server(n, True, (world.log_dir,)) for n, task in up.items()}
+        return Cluster(
+            servers,
+            {at: Failure("no response", responded=False) for at in addresses if at not in servers},
+            Quorum(min(up, default=1), 1, frozenset(ALL), dict.fromkeys(up, 0)),
+            Metadata(frozenset(up), [Partition("orders", 0, ALL, in_sync, 2), *world.partitions]),
+        )
+
+
+def old_broker_2_is_out_of_sync(node, is_old):
+    return not (node == 2 and is_old)
+
+
+ONLY_ON_2 = [Partition("scratch", 0, (2,), (2,), 1)]
+
+
+def test_a_broker_that_cannot_replicate_does_not_block_its_own_rollback():
+    world = World(lambda node, is_old: is_old)
+    assert world.play() == "RolledBack"
+    assert len(world.untouched) == 2
+    assert "out of sync for partition orders-0" in world.notifications
+
+
+def test_a_fix_reaches_an_out_of_sync_broker_whose_only_copy_is_on_a_volume():
+    world = World(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2)
+    assert world.play() == "Deployed"
+
+
+def test_an_out_of_sync_broker_keeps_its_lock_if_stopping_it_would_delete_the_only_copy():
+    world = World(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2, log_dir="/ephemeral")
+    world.play(minutes=25)
+    assert world.untouched == [1, 2, 3]
+    assert "only current copy of partition scratch-0" in world.notifications
+    assert "quorumshift unlock" not in world.notifications
+    assert "quorumshift replace" not in world.notifications
+
+
+def test_unlock_is_recommended_and_works_when_a_spare_check_blocks_the_rollback(tmp_path):
+    """The released preset's ``spare`` check fails on every node while a bad broker runs."""
+    with terminal("static,declared,outside", tmp_path, "bad:alarm@0") as at:
+        world = at.world
+        healthy_state = world.server.state
+
+        def list_bad_nodes():
+            return [task.set.group for task in world.service.tasks if task.set.revision != OLD]
+
+        def state(address, reports):
+            found = healthy_state(address, reports)
+            return found and found | {"spare": not list_bad_nodes()}
+
+        world.server.state = state
+        at.somebody_deploys()
+        at.until_ended()
+        (bad,) = list_bad_nodes()
+        assert f"quorumshift unlock {bad}" in world.aws.messages[-1][2]
+        assert at.json(0, "status")["nextCommand"] == f"quorumshift unlock {bad}"
+        world.hub.looks = lambda: None  # the invariant checks don't expect an unlocked node
+        at.run(0, f"unlock {bad} --yes")
+        at.wait(300)
+        assert list_bad_nodes() == []
+        assert len(world.service.tasks) == 3
+
+
+@pytest.mark.parametrize(("log_dir", "is_recommended"), [("/data", True), ("/ephemeral", False)])
+def test_replace_is_recommended_for_a_stuck_broker_only_if_its_data_survives(
+    log_dir, is_recommended
+):
+    world = World(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2, log_dir=log_dir)
+    with world._wired():
+        world.hub.after(600, world._keep)
+        world.hub.run(lambda: False, 2400)
+        world.hub.close()
+    assert "out of sync" in world.notifications
+    assert ("quorumshift replace" in world.notifications) == is_recommended
+
+
+def test_in_an_outage_unlock_is_recommended_only_for_a_broker_without_the_only_copy(monkeypatch):
+    monkeypatch.setattr("quorumshift.guard.aws.images.keeps_data", lambda definition: False)
+    world = World(lambda node, is_old: node == 1, partitions=ONLY_ON_2)
+    world.play(minutes=10)
+    assert "quorumshift unlock node-3" in world.notifications
+    assert "unlock node-2" not in world.notifications

@@ -1,0 +1,173 @@
+"""The whole adapter, on responses recorded from Kafka 4.4.0. ``cluster.py`` describes the nodes."""
+
+import pytest
+from kafka.protocol.admin import DescribeConfigsResponse, DescribeQuorumResponse
+from kafka.protocol.metadata import MetadataResponse
+
+from quorumshift.adapters.access import Access
+from quorumshift.cli.main import main
+from quorumshift.domain.cluster.observation import Colour, Membership, Task
+from quorumshift.servers.kafka import KIND
+from quorumshift.servers.kafka.client import KafkaClient
+from quorumshift.servers.kafka.config import KafkaOptions
+from quorumshift.servers.kafka.control import KafkaNodes
+from tests.servers.kafka.recordings import decode, load, replay
+
+ONE, TWO, THREE, FOUR = ADDRESSES = [f"127.0.0.{node}" for node in (1, 2, 3, 4)]
+
+
+def connect():
+    return KafkaNodes(KafkaClient(9092, 9093, KafkaOptions(), Access()), KIND.full_capabilities)
+
+
+def observe(responses, volumes=("/proc/self/cwd",)):
+    tasks = [Task(at, at, Colour.BLUE, True, 1.0, volumes=volumes) for at in ADDRESSES]
+    with replay(responses):
+        return connect().observe_tasks(tasks)
+
+
+def releasable(view):
+    return [at for at, report in view.reports.items() if not (report.complaint or report.needed)]
+
+
+def edit(responses, address, kind, change):
+    """Apply ``change`` to each of a broker's responses of one kind."""
+    own = responses[f"{address}:9092"]
+    for request, body in own.items():
+        api, version, _ = request.split(" ")
+        if kind.name == f"{api}Response":
+            response = decode(kind, bytes.fromhex(body), version=int(version[1:]))
+            change(response)
+            own[request] = response.encode(version=int(version[1:])).hex()
+
+
+def test_any_node_of_a_healthy_cluster_may_stop_and_the_active_controller_goes_last():
+    view = observe(load("healthy"))
+    assert releasable(view) == ADDRESSES
+    (leader,) = (at for at, report in view.reports.items() if report.leader)
+    assert [at for at, report in view.reports.items() if report.cannot_leave] == [leader]
+
+
+def test_a_topic_with_one_replica_is_named_in_a_warning():
+    (warning,) = observe(load("healthy")).warnings
+    assert warning.endswith(": scratch")
+
+
+def test_the_broker_with_the_only_copy_stays_if_it_has_no_volume():
+    view = observe(load("healthy"), volumes=())
+    assert releasable(view) == [ONE, THREE, FOUR]
+    assert "only current copy of partition scratch-0" in view.reports[TWO].needed
+
+
+def test_the_partition_that_needs_a_broker_is_named():
+    view = observe(load("broker_down"))
+    assert releasable(view) == [ONE]
+    assert "partition orders-0 would be below min.insync.replicas" in view.reports[TWO].needed
+
+
+def test_a_replica_that_a_reassignment_is_adding_is_not_counted():
+    with replay(load("broker_down")):
+        partitions = connect().read_cluster(ADDRESSES).metadata.partitions
+    replicas = {partition.topic: partition.replicas for partition in partitions}
+    assert replicas == {"orders": (2, 3, 4), "scratch": (2,)}
+
+
+def test_no_controller_may_stop_while_another_is_down():
+    assert releasable(observe(load("controller_down"))) == [FOUR]
+
+
+def test_no_node_is_ready_without_a_quorum():
+    view = observe(load("no_quorum"))
+    assert releasable(view) == []
+    assert "no active controller" in view.reports[TWO].complaint
+
+
+@pytest.mark.parametrize(
+    "user", ["no_cluster", "no_cluster_configs", "no_topics", "no_topic_configs"]
+)
+def test_a_missing_permission_makes_the_cluster_unknown(user):
+    view = observe(load(user))
+    assert view.membership is Membership.UNKNOWN
+    assert "lacks the Describe" in view.unknown[0]
+
+
+@pytest.mark.parametrize("stale", [TWO, THREE])
+def test_one_broker_with_stale_metadata_does_not_hide_a_missing_replica(stale):
+    responses = load("broker_down")
+    before = load("healthy")[f"{stale}:9092"]
+    responses[f"{stale}:9092"] |= {
+        request: body
+        for request, body in before.items()
+        if not request.startswith("DescribeQuorum")
+    }
+    view = observe(responses)
+    assert "orders-0" in view.reports[TWO].needed
+    assert "orders-0" in view.reports[THREE].needed
+
+
+def test_a_fenced_broker_is_not_ready_although_its_own_metadata_looks_healthy():
+    responses = load("broker_down")
+    before = load("healthy")[f"{FOUR}:9092"]
+    responses[f"{FOUR}:9092"] = {
+        request: body
+        for request, body in before.items()
+        if not request.startswith("DescribeQuorum")
+    }
+    view = observe(responses)
+    assert releasable(view) == [ONE]
+    assert view.reports[FOUR].needed == ""
+
+
+def test_an_unreadable_min_insync_replicas_is_not_replaced_by_a_default():
+    def hide_minimum(response):
+        for result in response.results:
+            result.configs = [each for each in result.configs if each.name != "min.insync.replicas"]
+
+    responses = load("healthy")
+    responses[f"{FOUR}:9092"] = responses[f"{TWO}:9092"] | responses[f"{FOUR}:9092"]
+    for address in (TWO, THREE, FOUR):
+        edit(responses, address, DescribeConfigsResponse, hide_minimum)
+    view = observe(responses)
+    for address in (TWO, THREE, FOUR):
+        assert "didn't return min.insync.replicas" in view.reports[address].complaint
+
+
+def test_a_controller_that_leads_a_quorum_of_its_own_is_not_believed():
+    responses = load("healthy")
+    (request,) = (name for name in responses[f"{TWO}:9092"] if name.startswith("DescribeQuorum"))
+    body = bytes.fromhex(responses[f"{TWO}:9092"][request])
+    response = decode(DescribeQuorumResponse, body[1:], version=1)  # the first byte is the header's
+    log = response.topics[0].partitions[0]
+    log.leader_id, log.leader_epoch = 1, 99
+    log.current_voters = [voter for voter in log.current_voters if voter.replica_id == 1]
+    responses[f"{ONE}:9093"][request] = (body[:1] + response.encode(version=1)).hex()
+    with replay(responses):
+        assert connect().read_cluster(ADDRESSES).quorum.voters == {1, 2, 3}
+
+
+def test_a_broker_of_another_cluster_is_not_ready():
+    responses = load("healthy")
+    edit(responses, FOUR, MetadataResponse, lambda found: setattr(found, "cluster_id", "other"))
+    assert "its cluster ID is other" in observe(responses).reports[FOUR].complaint
+
+
+@pytest.mark.parametrize(
+    "request_name", sorted(load("healthy")[f"{TWO}:9092"]), ids=lambda name: name[:30]
+)
+def test_a_truncated_response_never_makes_a_node_ready(request_name):
+    responses = load("healthy")
+    own = responses[f"{TWO}:9092"]
+    own[request_name] = own[request_name][:20]
+    assert TWO not in releasable(observe(responses))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("recording", "code", "text"),
+    [("healthy", 0, "controller 1 is in sync"), ("broker_down", 4, "partition orders-0")],
+)
+def test_raft_check_reports_each_node(recording, code, text, capsys):
+    urls = [f"{address}:9092" for address in ADDRESSES]
+    with replay(load(recording)):
+        assert main(["raft", "check", "--dialect", "kafka", *urls]) == code
+    assert text in " ".join(capsys.readouterr().out.split())

@@ -1,0 +1,109 @@
+"""When a Kafka node is ready, and when it may stop. Node N has the address "N"."""
+
+import math
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Colour, Task
+from quorumshift.servers.kafka.model import Cluster, Failure, Metadata, Partition, Quorum, Server
+from quorumshift.servers.kafka.view import build_view
+
+ALL = (1, 2, 3)
+SILENT = Failure("cannot connect", responded=False)
+
+
+def partition(in_sync=ALL, replicas=ALL, minimum=2, topic="orders", **more):
+    return Partition(topic, 0, replicas, in_sync, minimum, **more)
+
+
+def cluster(*partitions, lag=None, failures=None, unfenced=ALL, voters=ALL):
+    failures = failures or {}
+    return Cluster(
+        {str(n): Server(n, True, ("/data/kafka",)) for n in ALL if str(n) not in failures},
+        failures,
+        Quorum(1, 5, frozenset(voters), dict.fromkeys(ALL, 0) | (lag or {})),
+        Metadata(frozenset(unfenced), partitions),
+    )
+
+
+def view(seen, volumes=("/data",), locked_until=1.0):
+    tasks = [Task("", str(n), Colour.BLUE, True, locked_until, volumes=volumes) for n in ALL]
+    return build_view(seen, tasks)
+
+
+def needed(found):
+    return [int(address) for address, report in found.reports.items() if report.needed]
+
+
+def unready(found):
+    return [int(address) for address, report in found.reports.items() if report.complaint]
+
+
+@pytest.mark.parametrize(
+    ("seen", "not_ready", "must_stay"),
+    [
+        pytest.param(cluster(partition()), [], [], id="healthy"),
+        pytest.param(cluster(partition((1, 2))), [3], [1, 2], id="at-the-minimum"),
+        pytest.param(cluster(partition((1, 2), minimum=1)), [3], [], id="above-the-minimum"),
+        pytest.param(cluster(partition((1,))), [2, 3], [1], id="below-the-minimum"),
+        pytest.param(cluster(partition((1,), has_leader=False)), [2, 3], [], id="offline"),
+        pytest.param(cluster(partition(minimum=3)), [], [], id="never-tolerates-a-restart"),
+        pytest.param(cluster(partition((1, 2), (1, 2, 9))), [], [1, 2], id="unguarded-replica"),
+        pytest.param(cluster(partition((1,), disputed=(2,))), [2, 3], [1, 2], id="disputed"),
+        pytest.param(cluster(unfenced=(1, 2)), [3], [], id="fenced"),
+        pytest.param(cluster(lag={3: 1999}), [], [], id="voter-within-the-fetch-timeout"),
+        pytest.param(cluster(lag={3: 2000}), [], [1, 2], id="voter-pauses"),
+        pytest.param(cluster(lag={3: 9000}), [3], [1, 2], id="voter-is-behind"),
+        pytest.param(cluster(lag={3: math.inf}), [3], [1, 2], id="voter-never-fetched"),
+        pytest.param(cluster(voters=(1, 2, 9)), [], [1, 2], id="observers-do-not-vote"),
+        pytest.param(cluster(voters=(1,)), [], [1], id="only-controller"),
+        pytest.param(replace(cluster(), metadata=None), [1, 2, 3], [], id="no-metadata"),
+    ],
+)
+def test_which_nodes_are_ready_and_which_must_stay(seen, not_ready, must_stay):
+    assert unready(view(seen)) == not_ready
+    assert needed(view(seen)) == must_stay
+
+
+@pytest.mark.parametrize("volumes", [(), ("/logs",), ("/data/kaf",)])
+def test_the_only_copy_stays_unless_its_directory_is_on_a_volume(volumes):
+    seen = cluster(partition((2,), (2,), 1, "scratch"))
+    assert needed(view(seen)) == []
+    assert needed(view(seen, volumes)) == [2]
+    assert "without a persistent volume: scratch" in str(view(seen, volumes).warnings)
+
+
+def test_the_last_in_sync_copy_stays_even_if_its_topic_never_tolerates_a_restart():
+    assert needed(view(cluster(partition((2,), (1, 2))), volumes=())) == [2]
+
+
+def test_no_broker_without_a_volume_may_stop_while_the_partitions_are_unknown():
+    seen = replace(cluster(failures={"2": SILENT}), metadata=None)
+    assert needed(view(seen, volumes=())) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("volumes", [(), ("/logs",)])
+def test_an_unreachable_broker_stays_if_it_may_have_the_only_copy(volumes):
+    seen = cluster(partition((), (2,), 1, has_leader=False), failures={"2": SILENT})
+    assert needed(view(seen, volumes)) == [2]
+    assert "2" not in view(seen).reports
+
+
+def test_an_unreachable_broker_stays_if_a_partition_still_relies_on_it():
+    assert needed(view(cluster(partition((1, 2), (1, 2, 9)), failures={"2": SILENT}))) == [1, 2]
+
+
+def test_a_node_that_rejects_the_password_stays_unless_it_is_a_failed_replacement():
+    seen = cluster(partition(), failures={"2": Failure("wrong password", denied=True)})
+    assert needed(view(seen)) == [2]
+    assert needed(view(seen, locked_until=None)) == []
+
+
+def test_two_tasks_with_one_node_id_are_not_ready():
+    seen = cluster()
+    assert unready(view(replace(seen, servers=seen.servers | {"3": seen.servers["2"]}))) == [2, 3]
+
+
+def test_nodes_without_a_task_are_named_in_a_warning():
+    assert "node IDs: 9" in str(view(cluster(voters=(1, 2, 9))).warnings)

@@ -1,0 +1,143 @@
+"""``init``, ``doctor`` and ``plan`` for Kafka, and what its stack contains."""
+
+import pytest
+
+from infra.packaging import libraries
+from quorumshift.cli.main import main
+from quorumshift.config import load
+from quorumshift.config.settings import Settings
+from quorumshift.doctor.checks import CheckState
+from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.observation import Colour, Task
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.guard.model.services import ServiceTasks
+from quorumshift.report import guard_plan
+from quorumshift.servers.kafka import KIND
+from quorumshift.servers.kafka.model import Cluster, Metadata, Partition, Quorum, Server
+from quorumshift.servers.kafka.view import build_view
+from quorumshift_rehearsal.synthesis import assemblies
+from tests.engines.rolling.accounts import RollingAccount
+from tests.infra.template import merged
+
+pytestmark = pytest.mark.extended
+
+NAMES = [f"node-{number}" for number in range(1, 7)]
+
+
+@pytest.fixture
+def file(tmp_path):
+    return tmp_path / "quorumshift.toml"
+
+
+def adopt(file, *, volume=True, **variables):
+    account = RollingAccount(*NAMES)
+    variables = {"LOG_DIRS": "/data/kafka"} | variables
+    for name in NAMES:
+        app = account.app_of(name)
+        app.update(
+            image="apache/kafka:4.3.2",
+            portMappings=[{"containerPort": 9092}],
+            environment=[
+                {"name": f"KAFKA_{key}", "value": text} for key, text in variables.items()
+            ],
+            mountPoints=[app["mountPoints"][0] | {"containerPath": "/data"}] if volume else [],
+        )
+    code, said = account.init(file, f"main/{','.join(NAMES)}")
+    assert code == 0
+    return account, said
+
+
+def list_failures(account, file):
+    return [
+        check["seen"]
+        for check in account.doctor(file).values()
+        if check["state"] == CheckState.FAIL
+    ]
+
+
+def test_init_chooses_the_built_in_adapter_for_any_number_of_services(file):
+    account, said = adopt(file)
+    assert load(file).raft.dialect == "kafka"
+    assert "to do" not in said
+    assert list_failures(account, file) == []
+
+
+def test_init_keeps_the_preset_for_brokers_that_use_zookeeper(file):
+    _, said = adopt(file, ZOOKEEPER_CONNECT="zookeeper:2181")
+    assert load(file).raft.dialect == "declared"
+    assert "experimental" in said
+
+
+def test_the_starter_uses_the_built_in_adapter_and_its_keys_reach_lambda(file, capsys):
+    assert main(["init", "--server", "kafka", "--name", "log", "--config", str(file)]) == 0
+    assert "preset" not in capsys.readouterr().err
+    settings = Settings.unprovisioned(load(file, {"raft.kafka.sasl_mechanism": "PLAIN"}))
+    assert Settings.read(settings.environment()).raft_options.sasl_mechanism == "PLAIN"
+
+
+def test_several_nodes_in_one_service_are_rejected(file):
+    adopt(file)
+    with pytest.raises(InvalidConfiguration, match="one ECS service for each Kafka node"):
+        load(file, {"service.desired_count": 7})
+
+
+@pytest.mark.parametrize("variable", ["LOG_DIRS", "METADATA_LOG_DIR"])
+def test_doctor_fails_if_the_data_is_beside_the_volume(file, variable):
+    account, _ = adopt(file, **{variable: "/data/../var/kafka"})
+    assert "is not on a persistent volume" in list_failures(account, file)[0]
+
+
+@pytest.mark.parametrize(("roles", "fails"), [("broker", False), ("broker,controller", True)])
+def test_empty_disk_exempts_only_brokers_from_needing_a_volume(file, roles, fails):
+    account, _ = adopt(file, volume=False, PROCESS_ROLES=roles)
+    assert "no persistent volume" in list_failures(account, file)[0]
+    file.write_text(f"{file.read_text()}\n[raft.kafka]\nempty_disk = true\n")
+    assert bool(list_failures(account, file)) == fails
+
+
+def test_doctor_asks_for_the_credentials_that_the_listener_needs(file):
+    account, _ = adopt(file, LISTENERS="IN://:9092", LISTENER_SECURITY_PROTOCOL_MAP="IN:SASL_SSL")
+    assert "set raft.tls and raft.secret" in str(account.doctor(file))
+
+
+def test_kafka_python_is_packaged_only_for_kafka(file, tmp_path):
+    adopt(file)
+    assert libraries.find_unused(load(file)) == ()
+    three = {"cluster.services": NAMES[:3], "service.desired_count": 3}
+    unused = libraries.find_unused(load(file, three | {"raft.dialect": "zookeeper"}))
+    listed = libraries._write_requirements(tmp_path / "list", unused).read_text()
+    assert "kafka" not in listed
+    assert "kazoo==" in listed
+
+
+def test_plan_names_fragile_topics_and_puts_the_active_controller_last_in_any_zone():
+    zones = {1: "a", 2: "a", 3: "a", 4: "b"}
+    tasks = [
+        Task(f"task/{n}", f"10.0.0.{n}", Colour.BLUE, True, 1e6, zone=zone, volumes=("/data",))
+        for n, zone in zones.items()
+    ]
+    cluster = Cluster(
+        {f"10.0.0.{n}": Server(n, True, ("/data",)) for n in zones},
+        {},
+        Quorum(1, 1, frozenset(zones), dict.fromkeys(zones, 0)),
+        Metadata(frozenset(zones), [Partition("scratch", 0, (2,), (2,), 1)]),
+    )
+    seen = combine(at=0, tasks=tasks, desired=4, view=build_view(cluster, tasks))
+    own = {n: frozenset({f"task/{n}"}) for n in zones}
+    services = [
+        ServiceTasks(name=f"node-{n}", desired=1, tasks=own[n], outdated=own[n], surges=False)
+        for n in zones
+    ]
+    plan = guard_plan.preview_nodes(seen, services, KIND.full_capabilities, Policy(), managed=False)
+    assert plan.order[-1].service == "node-1"
+    assert "scratch" in guard_plan.as_text(plan, "", guard_plan.rows_of(plan), 100)
+
+
+@pytest.mark.slow
+def test_the_stack_opens_the_broker_and_controller_ports_to_the_lambda_functions(file):
+    assert main(["init", "--server", "kafka", "--name", "sample", "--config", str(file)]) == 0
+    (folder,) = assemblies([(file, {})], print)
+    resources = merged(folder)["Resources"].values()
+    rules = [each for each in resources if each["Type"] == "AWS::EC2::SecurityGroupIngress"]
+    assert {rule["Properties"]["FromPort"] for rule in rules} == {9092, 9093}
