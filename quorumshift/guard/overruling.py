@@ -220,9 +220,12 @@ def _risk_text(unlock: Unlock, services: Services, *, static: bool) -> str:
             "stopped nodes rejoin."
         )
     if static and all(task.version.keeps_data for _, task in covered):
-        data = "The data is on persistent volumes."
+        data = "The data is on persistent volumes. Anything stored outside them is lost."
     elif size - len(covered) >= quorum(size):
-        data = "Replacement tasks start empty and copy the data from the remaining nodes."
+        data = (
+            "Replacement tasks start empty and copy the data from the remaining nodes. Any data "
+            "that has no replica there is lost."
+        )
     else:
         data = (
             "DATA MAY BE PERMANENTLY LOST: replacement tasks start empty and need a quorum to join."

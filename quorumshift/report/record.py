@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
@@ -32,7 +31,7 @@ from quorumshift.report.reading import (
 )
 from quorumshift.report.timeline import TimelineEntry
 from quorumshift.report.views import view_of
-from quorumshift.report.wrapping import folded
+from quorumshift.report.wrapping import fold_with_log, folded
 from quorumshift.states import SKIPPED, STATES
 
 HEADS = {
@@ -165,19 +164,13 @@ def as_text(document: Document) -> str:
     lines = folded("", titled(document)) if document.get("summary") else [title(document)]
     cause = shown_cause(document, document["cause"])
     rows = {"execution": document["execution"], "cause": cause, **facts(document)}
-    lines += [row for name, text in rows.items() if text for row in _fold_row(name, text)]
+    for name, text in rows.items():
+        if text:
+            lines += fold_with_log(f"  {name:<11}", str(text))
     for check in document["checks"]:
         label = f"  {check['name']:<22} {pass_or_fail(check['passed']):<5}"
         lines += folded(label, str(check["reason"]))
     return "\n".join(lines)
-
-
-def _fold_row(name: str, text: str) -> list[str]:
-    """Wrap a row's text. Lines that quote a log start with a bar, and stay separate."""
-    label = f"  {name:<11}"
-    first, *others = re.split(r"\n(\| .*)", str(text))
-    indented = [row for part in others for row in folded(" " * len(label), part.lstrip())]
-    return folded(label, first) + indented
 
 
 def failure_of(execution: Execution, place: Position) -> Failure:

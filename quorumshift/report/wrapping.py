@@ -72,6 +72,14 @@ def folded(head: str, text: str, columns: int = 0) -> list[str]:
     return lines
 
 
+def fold_with_log(head: str, text: str, columns: int = 0) -> list[str]:
+    """Like :func:`folded`, but keep the lines of a quoted log apart. They start with a bar."""
+    first, *others = re.split(r"\n(\| .*)", text)
+    indent = " " * length(head)
+    indented = [line for part in others for line in folded(indent, part.lstrip(), columns)]
+    return folded(head, first, columns) + indented
+
+
 def shortened(text: str, columns: int) -> str:
     """One escaped line with as many whole words as fit, and an ellipsis for the others."""
     line = one_line(text)

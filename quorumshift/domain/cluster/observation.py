@@ -109,6 +109,8 @@ class Report:
     """Why it must not stop now, by its own word, as the rest of such a sentence."""
     undrained: str = ""
     """The same, if a drain would mend that."""
+    loses_data: bool = False
+    """Whether stopping it could delete the only copy of some data, even if it has a volume."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,6 +248,11 @@ class Node:
     def why_needed(self) -> str:
         """Why the server reports that it can't spare this node, or an empty string."""
         return self.report.needed if self.report else ""
+
+    @property
+    def loses_data(self) -> bool:
+        """Whether the server reports that stopping this node could delete data."""
+        return bool(self.report and self.report.loses_data)
 
 
 @dataclass(frozen=True, slots=True)

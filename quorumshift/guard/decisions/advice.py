@@ -198,6 +198,7 @@ def _advice_if_rollback_is_blocked(observation: Observation, limits: Limits) -> 
     if observation.unlock or not all(node.why_needed for node in nodes):
         return ""
     with_volume = {task.arn for task in observation.all_tasks if task.version.keeps_data}
+    with_volume -= {node.task for node in nodes if node.loses_data}
     for node in nodes:
         others = observation.healthy_tasks - {node.task}
         if node.task in with_volume and len(others) >= observation.facts.observation.desired - 1:
@@ -330,12 +331,12 @@ def _nodes_to_unlock(current_outage: Outage, observation: Observation) -> list[s
     answering = {
         _node_name(node, observation) for node in cluster.nodes if node.task and node.report
     }
-    needed = {_node_name(node, observation) for node in cluster.nodes if node.why_needed}
+    only_copies = {_node_name(node, observation) for node in cluster.nodes if node.loses_data}
     going = [
         name
         for name in current_outage.waiting
         if keeps_data or observation.facts.health.healthy or name not in answering
-        if keeps_data or name not in needed
+        if name not in only_copies
     ]
     if not keeps_data and len(answering - {*going}) < quorum(cluster.desired):
         return []

@@ -55,7 +55,7 @@ def _check_node(address: str, cluster: Cluster, rules: Rules) -> Group:
     fix = "wait for the node to catch up, or check its logs"
     checks.require(not unready, "ready", unready or ready, fix)
     if not unready:
-        needed = rules.explain_needed(server.node_id, keeps_data=True)
+        needed = rules.explain_outage(server.node_id)
         fix = "bring the other replicas and controllers back in sync"
         checks.require(not needed, "restart", needed or "the cluster can spare this node", fix)
     return checks.group()

@@ -70,12 +70,14 @@ class Rules:
         if server := self._cluster.servers.get(task.address):
             unready = self.explain_unready(server)
             keeps_data = not server.is_broker or is_on_volume(server.log_dirs, task.volumes)
-            needed = self.explain_needed(server.node_id, keeps_data=keeps_data)
+            data_loss = "" if keeps_data else self._explain_data_loss(server.node_id)
+            needed = data_loss or self.explain_outage(server.node_id)
             leads = self._quorum is not None and server.node_id == self._quorum.leader
         else:
             failure = self._cluster.failures[task.address]
             unready = failure.why
-            needed = self._explain_unread_needed(task, failure)
+            data_loss = self._explain_unread_data_loss(task)
+            needed = self._explain_unread_needed(task, failure, data_loss)
             if not (failure.responded or needed):
                 return None
         if unready and needed:  # the guard shows only the complaint of a node that has one
@@ -88,6 +90,7 @@ class Rules:
             applied_index=0,
             complaint=unready and f"is not ready: {unready}",
             needed=needed and f"is not safe to stop: {needed}",
+            loses_data=bool(data_loss),
             cannot_leave=leads,  # otherwise the guard would sort by availability zone first
         )
 
@@ -108,30 +111,30 @@ class Rules:
             return f"broker {node_id} is out of sync for partition {_list_names(behind)}"
         return ""
 
-    def explain_needed(self, node_id: int, *, keeps_data: bool) -> str:
-        """Return why a node must not stop now, or an empty string."""
-        return (
-            ("" if keeps_data else self._explain_data_loss(node_id))
-            or self._explain_quorum_loss(node_id)
-            or self._explain_write_loss(node_id)
-        )
+    def explain_outage(self, node_id: int) -> str:
+        """Return why stopping a node would interrupt writes, or an empty string."""
+        return self._explain_quorum_loss(node_id) or self._explain_write_loss(node_id)
 
-    def _explain_unread_needed(self, task: Task, failure: Failure) -> str:
+    def _explain_unread_needed(self, task: Task, failure: Failure, data_loss: str) -> str:
         """A task that we can't read may be any node that no other task has claimed. One without a
         lock is a replacement that never became ready, which must not block its own rollback."""
         if not task.locked_until:
             return ""
         if failure.denied:
             return "the guard can't check it"
+        return data_loss or next(filter(None, map(self.explain_outage, self._unclaimed)), "")
+
+    def _explain_unread_data_loss(self, task: Task) -> str:
         # Its log.dirs is unknown. If another broker's isn't on this task's volumes, assume neither.
         brokers = [server for server in self._cluster.servers.values() if server.is_broker]
         keeps_data = bool(task.volumes) and all(
             is_on_volume(broker.log_dirs, task.volumes) for broker in brokers
         )
-        if not keeps_data and self._cluster.metadata is None:
+        if keeps_data or not task.locked_until:
+            return ""
+        if self._cluster.metadata is None:
             return _UNKNOWN_COPIES
-        reasons = (self.explain_needed(node, keeps_data=keeps_data) for node in self._unclaimed)
-        return next(filter(None, reasons), "")
+        return next(filter(None, map(self._explain_data_loss, self._unclaimed)), "")
 
     def _explain_data_loss(self, node_id: int) -> str:
         if self._cluster.metadata is None:

@@ -11,6 +11,7 @@ from quorumshift.servers.kafka.client import KafkaClient
 from quorumshift.servers.kafka.config import KafkaOptions
 from quorumshift.servers.kafka.control import KafkaNodes
 from quorumshift.servers.kafka.model import Cluster, Failure, Metadata, Partition, Quorum, Server
+from tests.crash.aws import ALARM
 from tests.crash.rolling.judges import OLD
 from tests.crash.rolling.world import RollingWorld
 from tests.engines.rolling.terminal import terminal
@@ -145,9 +146,25 @@ def test_replace_is_recommended_for_a_stuck_broker_only_if_its_data_survives(
     assert ("quorumshift replace" in world.notifications) == is_recommended
 
 
-def test_in_an_outage_unlock_is_recommended_only_for_a_broker_without_the_only_copy(monkeypatch):
-    monkeypatch.setattr("quorumshift.guard.aws.images.keeps_data", lambda definition: False)
-    world = World(lambda node, is_old: node == 1, partitions=ONLY_ON_2)
+@pytest.mark.parametrize("has_volume", [False, True], ids=["no volume", "log.dirs is not on it"])
+def test_in_an_outage_unlock_is_recommended_only_for_a_broker_without_the_only_copy(
+    monkeypatch, has_volume
+):
+    monkeypatch.setattr("quorumshift.guard.aws.images.keeps_data", lambda definition: has_volume)
+    world = World(lambda node, is_old: node == 1, partitions=ONLY_ON_2, log_dir="/ephemeral")
     world.play(minutes=10)
     assert "quorumshift unlock node-3" in world.notifications
     assert "unlock node-2" not in world.notifications
+
+
+def test_unlock_is_not_recommended_when_a_rollback_waits_for_the_only_copy():
+    def create_topic_on_first_new_broker(node, is_old):
+        if not is_old and not world.partitions:
+            world.partitions = [Partition("scratch", 0, (node,), (node,), 1)]
+            world.hub.after(120, lambda: world.aws.alarms.add(ALARM))
+        return True
+
+    world = World(create_topic_on_first_new_broker, log_dir="/ephemeral")
+    world.play()
+    assert "only current copy of partition scratch-0" in world.notifications
+    assert "quorumshift unlock" not in world.notifications
