@@ -153,7 +153,7 @@ GUARDS_NINE = {
     "notifications.email": "someone@example.com",
     "schedule.enabled": True,
     "alarms.own": OWN["alarms.own"],
-    "checks": OWN["checks"][:3],
+    "checks": [OWN["checks"][0], {"name": "cart", "path": "/cart"}, OWN["checks"][2]],
     **GITHUB_REGISTERS,
     **SLACK_SECRET,
 }

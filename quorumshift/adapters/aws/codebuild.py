@@ -12,8 +12,8 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import code, every, message
 from quorumshift.adapters.aws.log_tail import read_log_tail
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
+from quorumshift.domain.log_excerpt import keep_last_lines
 from quorumshift.domain.messages.console import build_page
-from quorumshift.domain.messages.log_excerpt import keep_last_lines
 from quorumshift.domain.request.builds import BuildStatus
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import code, missing_action
 from quorumshift.adapters.aws.logs import event_pages
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.log_excerpt import keep_last_lines
+from quorumshift.domain.log_excerpt import keep_last_lines
 
 _MAX_PAGES = 5
 """A page can be short or empty even if the stream has more events."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorumshift.domain.errors import BuildFailed
-from quorumshift.domain.messages.log_excerpt import quote_lines
+from quorumshift.domain.log_excerpt import quote_lines
 
 
 @dataclass(frozen=True, slots=True)

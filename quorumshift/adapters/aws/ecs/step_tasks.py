@@ -19,7 +19,7 @@ from quorumshift.domain.deployment.step_task import (
     name_step_family,
 )
 from quorumshift.domain.errors import PreDeployFailed, Transient
-from quorumshift.domain.messages.log_excerpt import quote_lines
+from quorumshift.domain.log_excerpt import quote_lines
 
 _MAX_DESCRIBED = 100
 
