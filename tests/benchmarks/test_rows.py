@@ -56,7 +56,8 @@ def test_a_fault_is_wrong_when_another_version_serves_or_another_cause_is_told()
 
 def test_each_engine_has_its_own_faults_and_ends() -> None:
     names = faults.all_names()
-    assert ("hook-silent" in names, "hook-silent --engine ecs" in names) == (False, True)
+    assert "hook-silent" not in names
+    assert "hook-silent --engine ecs" in names
     assert faults.read("stack-update@during", None)[1] == "Deployed"
     assert faults.read("stack-update@during --engine ecs", None)[1] == "RolledBack"
 

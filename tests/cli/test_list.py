@@ -159,7 +159,8 @@ def test_a_thousand_services_are_searched_within_the_quota(others, is_throttled)
 
 def test_a_search_that_stays_throttled_ends_and_says_so():
     code, found = search(BusyEcs(60, others=20))
-    assert (code, "Rate exceeded" in found["trouble"]) == (1, True)
+    assert code == 1
+    assert "Rate exceeded" in found["trouble"]
 
 
 def test_the_guards_are_printed_before_a_search_that_fails(capsys):
@@ -185,5 +186,6 @@ def test_long_names_fit_a_terminal(capsys, monkeypatch):
     with mock.patch("quorumshift.adapters.aws.account.Account", return_value=Region(0)):
         main(["list"])
     page = capsys.readouterr().out
-    assert (row.guard in page, row.cluster in page) == (True, True)
+    assert row.guard in page
+    assert row.cluster in page
     assert max(map(len, page.splitlines())) <= 80

@@ -85,7 +85,8 @@ def test_the_image_that_serves_gets_a_new_revision_only_if_its_own_was_deregiste
 ):
     revision_is(world, {"name": "app", "image": f"{REPOSITORY}@{DIGEST}"}, status=status)
     shown = gathered(monkeypatch)
-    assert (shown.after, bool(shown.changes)) == (after, after is None)
+    assert shown.after == after
+    assert bool(shown.changes) == (after is None)
 
 
 def test_a_revision_whose_nodes_would_vote_by_themselves_is_refused_beforehand(world, monkeypatch):

@@ -105,7 +105,9 @@ def test_nodes_on_one_machine_are_told_apart_by_their_ports(cluster, capsys, lis
     urls = [f"localhost:{cluster._servers[one].server_port}" for one in cluster.voters]
     code = main(["raft", "check", *urls, "--change", "--spare", f"{cluster.spare(0)}:{PORT}"])
     page = capsys.readouterr().out
-    assert (code, " 0 SKIP" in page, "transferred to 127.0.0.1:" in page) == (0, True, True), page
+    assert code == 0, page
+    assert " 0 SKIP" in page, page
+    assert "transferred to 127.0.0.1:" in page, page
     assert main(["raft", "check", urls[0], "--change"]) == 4
     assert "several members share the address 127.0.0.1" in capsys.readouterr().out
 
@@ -137,7 +139,8 @@ def test_nothing_changes_unless_it_is_asked_for(
 ) -> None:
     before = len(cluster._memory.cluster.log)
     code, found = checked(capsys, cluster)
-    assert (code, "leadership" in found) == (0, False)
+    assert code == 0
+    assert "leadership" not in found
     assert len(cluster._memory.cluster.log) == before
     assert main(["raft", "check", "http://10.0.0.1", "--spare", "10.0.0.2"]) == 2
     assert "--spare requires --change" in capsys.readouterr().err
@@ -332,4 +335,5 @@ def test_grpc_asks_for_a_newer_protobuf_than_an_old_one() -> None:
         "exit(main(['raft', 'check', '127.0.0.1', '--dialect', 'etcd', '--grpc']))"
     )
     ran = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
-    assert (ran.returncode, "pip install -U h2 protobuf" in ran.stderr) == (2, True), ran.stderr
+    assert ran.returncode == 2, ran.stderr
+    assert "pip install -U h2 protobuf" in ran.stderr, ran.stderr

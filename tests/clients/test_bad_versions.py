@@ -61,7 +61,8 @@ def deploy(team, tag, *percentages):
 
 def good(team):
     subject, _ = deploy(team, "v2", team.percentages)
-    assert (team.versions(), "deployed" in subject) == ({"v2"}, True), subject
+    assert team.versions() == {"v2"}, subject
+    assert "deployed" in subject, subject
 
 
 def late_crash(team):
@@ -71,7 +72,8 @@ def late_crash(team):
         subject, message = deploy(team, "v3", team.percentages)
     assert failure.count
     assert re.search(r"Rolled back to \S+: \S+:v3 failed", message), message
-    assert (team.versions(), "rolled back" in subject) == (before, True), subject
+    assert team.versions() == before, subject
+    assert "rolled back" in subject, subject
 
 
 def default_percentages(team):
@@ -79,9 +81,11 @@ def default_percentages(team):
     before = team.versions()
     subject, message = deploy(team, "v4")
     if len(team.services) == 1:
-        assert (team.versions(), "deployed" in subject) == ({"v4"}, True), subject
+        assert team.versions() == {"v4"}, subject
+        assert "deployed" in subject, subject
     else:
-        assert (team.versions(), "rolled back" in subject) == (before, True), subject
+        assert team.versions() == before, subject
+        assert "rolled back" in subject, subject
         assert "maximumPercent" in message
 
 

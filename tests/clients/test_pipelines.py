@@ -105,7 +105,8 @@ class PipelineTeam(Team):
         """A slow loop may reach its last service after the rollback. That one is then held."""
         before = self.versions()
         code, said = self.deploy(lines, tag)
-        assert (code, "Rolled back" in said) == (3, True)
+        assert code == 3
+        assert "Rolled back" in said
         assert self.versions() == before
         return said
 
@@ -155,7 +156,9 @@ def action(team):
     (team.folder / "task-definition.json").write_text(json.dumps(edited))
     team.push("0a1b2c3")  # the file still names the previous image
     code, runner = team.step(**inputs_of_a_push(team.folder, "0a1b2c3"))
-    assert (code, team.versions(), "still differ" in runner.told) == (0, {"0a1b2c3"}, False)
+    assert code == 0
+    assert team.versions() == {"0a1b2c3"}
+    assert "still differ" not in runner.told
     for task in team.tasks():
         (container,) = task.task_definition["containerDefinitions"]
         assert {"name": "ETCD_NAME", "value": task.service} in container["environment"]

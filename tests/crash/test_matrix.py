@@ -181,7 +181,8 @@ def test_a_rollback_and_a_lost_task_cost_no_quorum_while_users_drain(
     """A green voter stayed unlocked for the whole drain."""
     for victim in (3, 4, 5):
         ran = run(read(f"{DRAINING} {stop.format(195)} task@{195 + lost}#{victim}"))
-        assert (ran.ends["deploy/one"] != "Deployed", ran.wrong) == (True, ())
+        assert ran.ends["deploy/one"] != "Deployed"
+        assert ran.wrong == ()
 
 
 @pytest.mark.parametrize(

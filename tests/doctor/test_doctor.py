@@ -239,7 +239,9 @@ def test_endpoints_stand_in_for_a_way_out() -> None:
 def test_an_endpoint_needs_its_name_and_an_open_port(endpoint, seen, fix) -> None:
     facts = replace(fit(**PRIVATE), endpoints=Fact(ENDPOINTS | {"ecs": endpoint}))
     check = found(facts)["network/way out of functions"]
-    assert (check.state, seen in check.seen, fix in check.fix) == (CheckState.FAIL, True, True)
+    assert check.state == CheckState.FAIL
+    assert seen in check.seen
+    assert fix in check.fix
 
 
 def test_a_function_that_a_check_names_must_be_there_and_be_reached() -> None:
@@ -340,7 +342,8 @@ def test_a_quorum_of_the_voters_runs_on_demand(base: int, state: CheckState) -> 
 def test_without_locks_between_deployments_ecs_must_not_rebalance() -> None:
     expected = expecting(raft=replace(EXPECTED.raft, reconcile=False))
     check = found(fit(), expected)["voters/rebalancing"]
-    assert (check.state, "rebalancing could stop them" in check.fix) == (CheckState.FAIL, True)
+    assert check.state == CheckState.FAIL
+    assert "rebalancing could stop them" in check.fix
 
 
 def test_a_service_without_automatic_scaling_keeps_its_tasks() -> None:

@@ -205,7 +205,8 @@ def test_a_pasted_fix_mends_its_check_and_harms_nothing(team, spoil):
         profiled.callback(sys.setprofile, None)
         before = team.doctor()
     ways, deployments = team.ways_to_aws(), [one["id"] for one in team.deployments()]
-    assert (before[name]["state"], worded_by <= called) == ("ng", True), (before[name], called)
+    assert before[name]["state"] == "ng", (before[name], called)
+    assert worded_by <= called, (before[name], called)
     team.paste(before[name])
     after = team.doctor()
     assert after[name]["state"] == "ok", after[name]

@@ -124,7 +124,9 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
 def test_the_next_step_for_static_nodes(text, known, keys, said):
     found = advice(text, known, **keys)
     has_command = "`quorumshift " in found
-    assert (said in found, bool(found), has_command) == (True, bool(said), "`" in said), found
+    assert said in found, found
+    assert bool(found) == bool(said), found
+    assert has_command == ("`" in said), found
 
 
 @pytest.mark.parametrize(
@@ -156,10 +158,8 @@ def test_a_deployment_may_begin_in_an_outage_unless_it_could_stop_nodes_that_ser
 def test_new_tasks_get_four_minutes_before_a_fix_is_advised(began, unlock, fix):
     known, keys = three(began=began), {**SAID, "n1": STARTS}
     found = advice("new1 | new1 | new1", known, state={"unlock": unlock}, **keys)
-    assert (found.startswith("check the logs for s1 and s2"), "deploy a fix" in found) == (
-        True,
-        fix,
-    )
+    assert found.startswith("check the logs for s1 and s2")
+    assert ("deploy a fix" in found) == fix
 
 
 @pytest.mark.parametrize(
@@ -239,9 +239,11 @@ def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
     )
     seen = replace(observation(OLD, desired=1), outsiders=("far",))
     (gap,) = gaps_of(seen, STATIC)
-    assert ("far" in gap.cause, "cluster.services" in gap.fix) == (True, True)
+    assert "far" in gap.cause
+    assert "cluster.services" in gap.fix
     cluster = seen.facts.observation
-    assert ("far" in sparing(cluster, ["far"]).unknown[0], sparing(cluster, [])) == (True, cluster)
+    assert "far" in sparing(cluster, ["far"]).unknown[0]
+    assert sparing(cluster, []) == cluster
 
 
 def test_a_lasting_trouble_is_repeated_at_growing_intervals():

@@ -40,7 +40,8 @@ def test_a_large_cluster_stores_equal_images_once(count, owner, has_images):
     packed = pack(cache_of(count), {}, "deployment")["cache"]
     for key in ("versions", "tried", "withdrawn"):
         second = packed["record"][key]["s1"]
-        assert (second.get("imagesOf"), "images" in second) == (owner, has_images)
+        assert second.get("imagesOf") == owner
+        assert ("images" in second) == has_images
     assert last_cache({"deployment": {"cache": packed}}) == cache_of(count)
 
 

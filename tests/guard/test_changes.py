@@ -119,7 +119,8 @@ def test_a_finished_service_that_is_updated_again_bakes_again_or_goes_back(first
     event, at = Observed(known.state.record.id), situation(f"{first}1 > {to} | {second}")
     found = advance(known.state, event, at).state.record
     assert found.status is (Status.RUNNING if goes_on else Status.ROLLING_BACK)
-    assert (found.targets["s0"].id == to, not found.baked) == (goes_on, goes_on)
+    assert (found.targets["s0"].id == to) == goes_on
+    assert (not found.baked) == goes_on
 
 
 @pytest.mark.parametrize(

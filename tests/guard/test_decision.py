@@ -257,7 +257,8 @@ def test_no_second_voter_is_released_while_ecs_hides_the_first_release(steps, ke
     done = tuple(DoneStep(at, StepKind(kind), address, "") for at, kind, address in steps)
     limits = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
     found = decided(BEGUN, limits=limits, poll={"steps": done}, **keys)
-    assert (found.move.step is None, found.move.rule is Rule.ONE_AT_A_TIME) == (waits, waits)
+    assert (found.move.step is None) == waits
+    assert (found.move.rule is Rule.ONE_AT_A_TIME) == waits
     assert len(found.poll.due) == 3
 
 
@@ -423,7 +424,9 @@ def test_and_ecs_has_stopped_the_last_old_task():
 )
 def test_and_the_copies_agree(memory, rule):
     found = decided(ALL, three(final=True), COMPARES, memory=memory)
-    assert (ending(found), found.poll.rule, found.move.compare) == (GOES_ON, rule, not memory)
+    assert ending(found) == GOES_ON
+    assert found.poll.rule == rule
+    assert found.move.compare == (not memory)
     assert " data " in found.poll.waits_for
     assert decided(ALL, limits=COMPARES, memory=compared(ALL)).poll.phase is Phase.DEPLOYED
     assert decided(OLD, turned(), COMPARES).poll.phase is Phase.ROLLED_BACK
@@ -681,7 +684,8 @@ def test_a_rollback_ends_a_task_from_before_that_does_not_join(changed, ends):
     memory = {"inherited": keys.pop("inherited", ("s0/good0/3",))}
     text, poll = "new1 new1 new1 good0 > good0", {"steps": (last,)}
     found = decided(text, known, MANAGED, memory=memory, poll=poll, **keys)
-    assert (step(found) == "end n3", len(found.move.due)) == (ends, 3)
+    assert (step(found) == "end n3") == ends
+    assert len(found.move.due) == 3
 
 
 def test_a_voter_is_not_given_up_for_one_missed_reply():

@@ -214,7 +214,8 @@ TWO = ("s0/good0/0", "s2/good0/0")
 def test_the_health_is_reported(observation, last, stored):
     message, note = reports.report_health(reconciling(observation, reported_health=last)).actions
     assert message.text.startswith(observation.health)
-    assert (message.is_well, note) == (stored.told is None, Append(Journal.HEALTH, stored))
+    assert message.is_well == (stored.told is None)
+    assert note == Append(Journal.HEALTH, stored)
 
 
 @rows(

@@ -260,7 +260,8 @@ def test_a_bad_version_is_rolled_back_if_that_is_allowed_and_helps(
     last, event, text, others, status
 ):
     found = outcome(last, event, text, roll_back_others=others)
-    assert (found.state.record.status, found.rolls_back) == (status, status is ROLLING_BACK)
+    assert found.state.record.status == status
+    assert found.rolls_back == (status is ROLLING_BACK)
 
 
 @pytest.mark.parametrize(

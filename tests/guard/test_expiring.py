@@ -64,7 +64,8 @@ CASES = {
 @pytest.mark.parametrize(("last", "text", "keys", "status", "names"), CASES.values(), ids=CASES)
 def test_it_is_withdrawn_from_untouched_services_or_rolled_back(last, text, keys, status, names):
     found = expired(last, text, **keys)
-    assert (found.state.record.status, found.rolls_back) == (status, status is ROLLING_BACK)
+    assert found.state.record.status == status
+    assert found.rolls_back == (status is ROLLING_BACK)
     assert found.withdraws == tuple(found.state.record.withdrawn) == names
 
 

@@ -499,7 +499,8 @@ def test_a_swap_is_finished_or_undone(text, gate, keys, next_step):
 )
 def test_the_successor_is_in_the_old_voters_zone_and_beside_no_other(keys, chosen):
     kind, address = step(SPARES, **{"n3": OUTSIDE, "n4": OUTSIDE} | keys).split()
-    assert (kind in ("admit", "promote"), address) == (True, chosen)
+    assert kind in ("admit", "promote")
+    assert address == chosen
 
 
 @pytest.mark.parametrize(
@@ -515,7 +516,8 @@ def test_the_successor_is_in_the_old_voters_zone_and_beside_no_other(keys, chose
 def test_a_missing_vote_goes_where_it_is_safest(keys, chosen):
     text = "good0 good0 new1 new1 > new1"
     kind, address = step(text, **{"n2": OUTSIDE, "n3": OUTSIDE} | keys).split()
-    assert (kind in ("admit", "lock"), address) == (True, chosen)
+    assert kind in ("admit", "lock")
+    assert address == chosen
 
 
 def test_while_tasks_are_outdated_any_new_one_may_be_the_successor():

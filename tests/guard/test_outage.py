@@ -345,7 +345,8 @@ def test_a_wait_for_the_quorum_names_the_nodes_that_cost_it(text, limits, keys, 
 
 def test_a_poll_has_the_advice_for_now_and_for_a_hold():
     poll = decided(BEGUN, **TWO).poll
-    assert ("unlock s1 s2" in poll.advice, "deploy a fix" in poll.if_held) == (True, True)
+    assert "unlock s1 s2" in poll.advice
+    assert "deploy a fix" in poll.if_held
 
 
 @pytest.mark.parametrize(

@@ -128,7 +128,8 @@ def test_copies(agreement, rule):
     compared = copies.Compared.after(None, Comparison(agreement, "keys"), seen, 1000.0)
     move = next_move(seen, each, None, managed=False)
     move = copies.checked(move, seen, each, compared, undo=False)
-    assert (move.rule, move.step is None) == (rule, rule is not None)
+    assert move.rule == rule
+    assert (move.step is None) == (rule is not None)
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,8 @@ def test_the_tags_say_all_of_it():
 def test_a_reason_that_ecs_would_refuse_stays_whole_in_the_table():
     stored = replace(BOTH, reason="(50 %) " * 50)
     tags = stored.tags("s0")
-    assert (tags[WHO_TAG][:21], len(tags[WHO_TAG]) <= 256) == ("kim@host:  50     50 ", True)
+    assert tags[WHO_TAG][:21] == "kim@host:  50     50 "
+    assert len(tags[WHO_TAG]) <= 256
     assert current(stored, tagged(tags), 1000.0) == stored
     assert replace(BOTH, reason="").tags("s0")[WHO_TAG] == "kim@host"
 

@@ -102,7 +102,8 @@ def test_a_new_voter_is_not_blamed_for_old_ones_that_hang():
 )
 def test_a_node_that_was_removed_on_purpose_has_not_failed(keys):
     found = after(replace(WATCH, unwell=TASKS[2:]), f"{THREE} new1", **keys)
-    assert (found.failure, TASKS[2] in found.voters) == ("", False)
+    assert found.failure == ""
+    assert TASKS[2] not in found.voters
     seen = observation(f"{THREE} new1", at=9000.0, **keys)
     assert next_step(seen, Limits(True, 900, 0, None)) == ""
 

@@ -83,7 +83,8 @@ def test_an_adopted_cluster_gets_one_small_stack_that_defines_nothing_of_the_ser
 
 def test_the_guard_of_a_service_for_each_node_keeps_to_66_resources_and_9_roles():
     kinds = Counter(one["Type"] for one in guard().resources.values())
-    assert (kinds.total() <= 66, kinds[ROLE] <= 9) == (True, True), kinds
+    assert kinds.total() <= 66, kinds
+    assert kinds[ROLE] <= 9, kinds
 
 
 def test_the_manual_counts_the_resources_of_a_guard():

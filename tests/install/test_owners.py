@@ -73,7 +73,8 @@ def test_no_command_touches_the_guard_of_another_cluster(account, prod, other, l
     account.draft(prod)
     account.guard(prod, stored=stored)
     code, _, said = run(account, other, *line.split())
-    assert (code, "guard db already protects main/db-1,db-2,db-3, but this" in said) == (2, True)
+    assert code == 2
+    assert "guard db already protects main/db-1,db-2,db-3, but this" in said
 
 
 def test_a_guard_moves_once_its_services_are_gone(account, prod, other):
@@ -89,7 +90,8 @@ def test_no_service_gets_two_guards(account, prod, other):
     account.draft(prod)
     account.guard(prod)
     code, said = install(account, other)
-    assert (code, "Guard db already protects main/db-1,db-2,db-3" in said) == (4, True)
+    assert code == 4
+    assert "Guard db already protects main/db-1,db-2,db-3" in said
 
 
 def test_no_two_guards_share_a_table_and_the_advice_parts_them(account, prod, other):
@@ -97,10 +99,8 @@ def test_no_two_guards_share_a_table_and_the_advice_parts_them(account, prod, ot
     account.guard(prod)
     account.draft(other, "staging", key=("by_guard = true", "by_guard = false"))
     code, said = install(account, other)
-    assert (
-        code,
-        "name db-1 for its DynamoDB table and log group. Set names.by_guard = true." in said,
-    ) == (4, True)
+    assert code == 4
+    assert "name db-1 for its DynamoDB table and log group. Set names.by_guard = true." in said
     other.write_text(other.read_text().replace("by_guard = false", "by_guard = true"))
     assert install(account, other)[0] == SYNTHESIZES
 
@@ -110,10 +110,8 @@ def test_an_installed_guard_keeps_its_names(account, prod, other):
     account.draft(prod, key=AS_BEFORE)
     account.guard(prod, stored=False)
     code, said = install(account, other)
-    assert (code, "would lose the guard's stored records. Set it back to false" in said) == (
-        4,
-        True,
-    )
+    assert code == 4
+    assert "would lose the guard's stored records. Set it back to false" in said
     account.draft(again := other.with_name("again.toml"))
     assert install(account, again)[0] == SYNTHESIZES
 
@@ -126,7 +124,8 @@ def test_an_installed_guard_keeps_its_dashboard_and_its_role(account, prod, othe
     account.guard(installed)
     assert service(guard="db").names.by_region is by_region
     code, said = install(account, changed)
-    assert (code, f"Actions role. Set it back to {str(by_region).lower()}" in said) == (4, True)
+    assert code == 4
+    assert f"Actions role. Set it back to {str(by_region).lower()}" in said
     account.draft(again := other.with_name("again.toml"))
     assert install(account, again)[0] == SYNTHESIZES
 
@@ -137,7 +136,8 @@ def test_a_dashboard_of_the_same_name_is_in_the_way_only_of_an_earlier_file(acco
     assert install(account, prod)[0] == SYNTHESIZES
     account.draft(other, key=WITHOUT_REGION)
     code, said = install(account, other)
-    assert (code, "Set names.by_region = true" in said) == (4, True)
+    assert code == 4
+    assert "Set names.by_region = true" in said
     account.guard(other)
     assert install(account, other)[0] == SYNTHESIZES
 
@@ -147,7 +147,8 @@ def test_a_stack_of_the_teams_own_app_is_left_to_it(account, prod, command, ther
     account.draft(prod)
     account.guard(prod, place="Orders/")
     code, _, said = run(account, prod, command, "--yes")
-    assert (code, f"your own CDK app. Run `cdk {there}` in that app" in said) == (2, True)
+    assert code == 2
+    assert f"your own CDK app. Run `cdk {there}` in that app" in said
 
 
 def test_a_command_acts_on_what_is_installed_and_says_that_the_file_differs(
@@ -215,10 +216,8 @@ def test_a_risk_of_the_cluster_is_shown_and_refuses_nothing(account, prod, name)
     RISKS[name](account)
     account.draft(prod)
     code, said = install(account, prod)
-    assert (code, f"don't block installation: {name}. Fix them once" in said) == (
-        SYNTHESIZES,
-        True,
-    )
+    assert code == SYNTHESIZES
+    assert f"don't block installation: {name}. Fix them once" in said
 
 
 def test_what_the_guard_needs_refuses_unless_it_is_skipped(account, prod):

@@ -244,7 +244,9 @@ def test_the_command_says_how_to_attach_a_large_policy(tmp_path):
     account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
     account.draft(file)
     code, whole, said = run(account, file, "policy", "install")
-    assert (code, "--part 1 to --part 2" in said, "an inline policy" in said) == (0, True, True)
+    assert code == 0
+    assert "--part 1 to --part 2" in said
+    assert "an inline policy" in said
     assert "Could not look up the installed guard's KMS key" in said
     each = [run(account, file, "policy", "install", "--part", number) for number in "0123"]
     assert [code for code, *_ in each] == [2, 0, 0, 2]

@@ -86,7 +86,8 @@ def test_the_functions_are_admitted_to_the_group_of_each_node():
 def test_a_log_that_an_earlier_guard_has_left_is_used_and_not_created():
     whole, without = (stack({}, one).template for one in ("", evidence_group("keeper")))
     (gone,) = whole["Resources"].keys() - without["Resources"].keys()
-    assert (gone.startswith("Evidence"), gone in json.dumps(without)) == (True, False)
+    assert gone.startswith("Evidence")
+    assert gone not in json.dumps(without)
 
 
 @pytest.mark.extended
@@ -109,7 +110,8 @@ def test_a_companys_tags_role_and_key_reach_aws():
     with stacks.prepared(stack(IN_A_COMPANY), None) as prepared:
         stacks.apply(prepared)
     (created,), tag = cloudformation.asked("create_stack"), {"Key": "team", "Value": "data"}
-    assert (created["RoleARN"], tag in created["Tags"]) == (environment.cloudformation_role, True)
+    assert created["RoleARN"] == environment.cloudformation_role
+    assert tag in created["Tags"]
     assert [tag in one["Tagging"]["TagSet"] for one in s3.asked("put_bucket_tagging")] == [True]
     assert {one["SSEKMSKeyId"] for one in s3.asked("put_object")} == {environment.upload_key}
     PackageBucket(account, "plain", Environment()).put({"key": b""})

@@ -83,7 +83,8 @@ def test_what_is_not_http_gets_400(outside, sent):
 
 def test_a_task_without_a_member_lets_no_other_answer_for_it(outside):
     code, answer = call(outside, "/v3/maintenance/defragment", {})
-    assert (code, f"task {outside} is not running an etcd member" in answer["error"]) == (503, True)
+    assert code == 503
+    assert f"task {outside} is not running an etcd member" in answer["error"]
     assert call(outside, "/health")[0] == 200
 
 

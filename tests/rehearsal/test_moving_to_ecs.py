@@ -39,6 +39,7 @@ def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
     )
     stage = replace(stage, described=file)
     todo = stage.run(0, "init", "--from-service", "sample-cluster/sample")[1]
-    assert (todo.count("to do:"), "sample-deployment" in todo) == (1, True)  # its stacks are there
+    assert todo.count("to do:") == 1
+    assert "sample-deployment" in todo  # its stacks still exist
     assert load(file).adopted_from_ecs
     assert found_by_doctor(stage) == {"lifecycle hooks"}

@@ -104,7 +104,8 @@ def test_a_fix_gets_in_while_most_nodes_hang(arguments):
     code, found = rehearse(f"{PER_NODE} {OUTSIDE} --fault hung-majority {arguments}")
     for result in found.values() if "baseline" in found else [found]:
         assert (code, result["outcome"], result["versionServed"]) == (0, "Deployed", "2"), result
-        assert (result["writes"]["lost"], result["quorum"]["lostSeconds"] > 0) == (0, True)
+        assert result["writes"]["lost"] == 0
+        assert result["quorum"]["lostSeconds"] > 0
         assert result["writes"]["acknowledged"] > 10
 
 

@@ -233,7 +233,8 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert "so it loses quorum" in " ".join(stage.run(1, "plan")[0].split())
 
     planned = stage.json(0, *install, "--dry-run", *where)
-    assert ({one["action"] for one in planned["changes"]} >= {"add"}, left()) == (True, [])
+    assert {one["action"] for one in planned["changes"]} >= {"add"}
+    assert left() == []
     taken = {"logGroupName": configuration.names.shared_logs}
     stage.client("logs").create_log_group(**taken)
     why = stage.run(1, *install, "--yes")[1].splitlines()[-1]

@@ -214,7 +214,9 @@ def test_a_request_has_only_what_the_stacks_read_or_is_refused(
         configuration=SimpleNamespace(deployment=Deployment(**usual)),
     )
     found, why = fitted(service, asked)
-    assert (found, bool(why), refusal in why) == (sent, bool(refusal), True)
+    assert found == sent
+    assert bool(why) == bool(refusal)
+    assert refusal in why
 
 
 @EACH_RUN

@@ -73,7 +73,8 @@ def test_the_page_is_no_wider_than_it_says_and_tells_everything() -> None:
 def test_states_and_reasons_are_for_debugging_and_the_verdict_is_last() -> None:
     plain, whole = as_text(RESULT), as_text(RESULT, debug=True)
     for detail in ("Receive → ValidateRequest", "10 requests were answered"):
-        assert (detail in plain, detail in whole) == (False, True)
+        assert detail not in plain
+        assert detail in whole
     assert whole.endswith(plain)
     assert plain.endswith("\noutcome   Rolled back")
     lossy = replace(RESULT, outcome=Outcome.DEPLOYED, losses=("stale reads: 2",))

@@ -94,7 +94,9 @@ def test_a_cluster_that_nobody_can_ask() -> None:
 )
 def test_the_first_three_answers(more, quorum, tolerance, then):
     said = answers({**FOUND, **more})
-    assert (said["quorum"], said["tolerance"], then in said["next"]) == (quorum, tolerance, True)
+    assert said["quorum"] == quorum
+    assert said["tolerance"] == tolerance
+    assert then in said["next"]
 
 
 def test_the_nodes_come_after_the_answers() -> None:

@@ -68,10 +68,8 @@ class Handover:
             ClusterState(seen, stopped=False), Colour.GREEN, self.last, None, dialect, self.policy
         )
         found = self.last.plan
-        assert (self.last.goal, self.last.decision is IterationDecision.BLOCKED) == (
-            Colour.GREEN,
-            False,
-        )
+        assert self.last.goal == Colour.GREEN
+        assert self.last.decision is not IterationDecision.BLOCKED
         if self.last.decision is IterationDecision.STEP and found.step is not None:
             mends = self.crashes and found.step.kind is StepKind.LOCK
             if self.voters and not mends:

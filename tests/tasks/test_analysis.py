@@ -82,11 +82,13 @@ def canary(world):
 
 def test_the_votes_wait_for_a_pass_with_all_users_on_green(canary):
     assert canary.run(30, 10) == canary.run(5, 100) == ""
-    assert (canary.logged(), canary.last_hook()) == ([(10, True)], False)
+    assert canary.logged() == [(10, True)]
+    assert canary.last_hook() is False
     (waits,) = (one.text for one in findings(canary.world.state) if one.kind == "metrics")
     assert "paid, time" in waits
     canary.run(1, 100)
-    assert (canary.logged(), canary.last_hook()) == ([(10, True), (100, True)], True)
+    assert canary.logged() == [(10, True), (100, True)]
+    assert canary.last_hook() is True
     assert canary.run(15, 100, green=9) == "", "while the votes move, only alarms watch"
 
 
@@ -94,7 +96,8 @@ def test_the_votes_wait_for_a_pass_with_all_users_on_green(canary):
 def test_the_last_hook_of_ecs_waits_for_that_pass_too(world):
     world.configure(checks=(PAID,))
     world.deploy()
-    assert (world.hook(hookDetails={"waited": 300}), world.handovers) == ("IN_PROGRESS", {})
+    assert world.hook(hookDetails={"waited": 300}) == "IN_PROGRESS"
+    assert world.handovers == {}
     evidence().write(DEPLOYMENT, HookResult(METRICS, True, "", at_step(100)))
     world.hook(hookDetails={"waited": 300})
     assert world.handovers
@@ -135,7 +138,8 @@ def test_the_last_pass_is_logged_until_the_hook_can_read_it(canary):
 @pytest.mark.parametrize("differs", [{"description": "by hand"}, {"ignores_alarms": True}])
 def test_a_rollback_and_a_deployment_of_others_are_not_held(canary, differs):
     vars(canary.world.deployment).update(differs)
-    assert (canary.run(12, 100, green=9), canary.last_hook()) == ("", True)
+    assert canary.run(12, 100, green=9) == ""
+    assert canary.last_hook() is True
 
 
 def test_one_bad_minute_is_no_failure_and_neither_is_what_slows_both(canary):

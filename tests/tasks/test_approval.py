@@ -50,10 +50,12 @@ def test_the_engine_hears_the_operators_answer_to_the_traffic(world, approved, a
 @pytest.mark.parametrize(("approved", "then"), [(True, ("", ["green"])), (False, ("Failed", []))])
 def test_the_operator_starts_the_handover_and_never_lets_blue_end(world, approved, then):
     waiting(world, LAST)
-    assert (world.handovers, wiring().approver.waits(DEPLOYMENT)) == ({}, "before-handover")
+    assert world.handovers == {}
+    assert wiring().approver.waits(DEPLOYMENT) == "before-handover"
     decide(approved)
     assert (world.heard, [*world.handovers]) == then == (world.hook(), [*world.handovers])
-    assert (wiring().approver.waits(DEPLOYMENT), len(world.messages)) == ("", 1)
+    assert wiring().approver.waits(DEPLOYMENT) == ""
+    assert len(world.messages) == 1
 
 
 @BY_ECS
@@ -62,17 +64,20 @@ def test_the_operator_starts_the_handover_and_never_lets_blue_end(world, approve
 )
 def test_with_ecs_the_operator_is_asked_after_the_bake_and_the_hook_goes_on(world, approved, then):
     world.deploy(LAST, image=IMAGE, approval=[HANDOVER.name])
-    assert (world.hook(), world.messages) == ("IN_PROGRESS", [])
+    assert world.hook() == "IN_PROGRESS"
+    assert world.messages == []
     assert {again(world) for _ in range(2)} == {"IN_PROGRESS"}
     decide(approved)
-    assert (world.handovers, len(world.messages)) == ({}, 1)
+    assert world.handovers == {}
+    assert len(world.messages) == 1
     assert (again(world), [*world.handovers]) == then
 
 
 def test_nobody_is_asked_about_a_version_that_does_not_answer(world, site):
     world.deploy(FIRST, image=IMAGE, approval=[TRAFFIC.name])
     site.broken = "/health"
-    assert (world.hook(), world.messages) == ("Failed", [])
+    assert world.hook() == "Failed"
+    assert world.messages == []
     with pytest.raises(InvalidRequest):
         decide(True)
 
@@ -105,7 +110,8 @@ def test_of_two_answers_within_seconds_the_second_does_nothing(world, hook, paus
     functions.evidence().write(DEPLOYMENT, answered(pause, approved=first, who="ada"))
     with pytest.raises(InvalidRequest, match="ada"):
         decide(not first, "bob")
-    assert (world.heard, world.handovers) == ("", {})
+    assert world.heard == ""
+    assert world.handovers == {}
 
 
 def test_an_answer_that_cannot_be_read_back_does_not_count_yet(world):
@@ -114,7 +120,8 @@ def test_an_answer_that_cannot_be_read_back_does_not_count_yet(world):
     began = world.hub.now
     with pytest.raises(Transient):
         decide(False)
-    assert (world.hub.now - began, world.heard) == (pytest.approx(60), "")
+    assert world.hub.now - began == pytest.approx(60)
+    assert world.heard == ""
     assert "ada" in decide(False, "bob")[1].reason
     assert world.heard == "Failed"
 
@@ -128,7 +135,8 @@ def test_an_approval_of_the_traffic_is_none_of_the_handover(world):
     world.hook()
     decide(True, "bob", TRAFFIC)  # who read the message late
     assert world.handovers == {}
-    assert (decide(True, "bob")[0], [*world.handovers]) == (HANDOVER, ["green"])
+    assert decide(True, "bob")[0] == HANDOVER
+    assert [*world.handovers] == ["green"]
 
 
 def test_a_late_approval_starts_no_handover_even_if_no_poll_has_stopped_the_deployment(world):
@@ -137,7 +145,8 @@ def test_a_late_approval_starts_no_handover_even_if_no_poll_has_stopped_the_depl
     with pytest.raises(InvalidRequest, match="15 minutes"):
         decide(True)
     decide(False)
-    assert (world.heard, world.handovers) == ("Failed", {})
+    assert world.heard == "Failed"
+    assert world.handovers == {}
 
 
 def test_the_command_in_the_message_starts_what_the_hook_would_have_started(world, monkeypatch):
@@ -165,5 +174,6 @@ def test_the_commands_of_the_message_work_with_any_id(verb, deployment):
     """ECS's ids are random, and have hyphens."""
     message = handover_approval_wanted("shop", deployment, "", final=False).message
     options = parser(verb).parse_args(command(message, verb))
-    assert (options.deployment, options.at) == (deployment, HANDOVER.name)
+    assert options.deployment == deployment
+    assert options.at == HANDOVER.name
     assert message != handover_approval_wanted("shop", deployment, "", final=True).message

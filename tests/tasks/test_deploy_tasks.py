@@ -158,7 +158,8 @@ def lag(world):
 def test_only_a_healthy_cluster_is_verified(world, spoil):
     world.validate()
     found = world.enter("VerifyRaft")
-    assert (found["decision"], found["evidence"]["voters"]) == ("proceed", [*BLUE])
+    assert found["decision"] == "proceed"
+    assert found["evidence"]["voters"] == [*BLUE]
     spoil(world)
     with pytest.raises((ClusterUnsafe, ClusterUnsettled)):
         world.enter("VerifyRaft")
@@ -181,7 +182,8 @@ def test_a_deployment_is_created_once_and_as_it_was_asked_for(world, ignore):
     assert world.enter("CreateDeployment") == created
     assert world.enter("CreateDeployment")["adopted"]
     (asked,) = world.asked("create_deployment")
-    assert (asked["deploymentConfigName"], world.deployment.revision) == (shape, to)
+    assert asked["deploymentConfigName"] == shape
+    assert world.deployment.revision == to
     assert asked["description"].startswith("new menu")
     assert read_mark(asked["description"]) == mark_for(EXECUTION["id"], to, OLD)
     assert world.deployment.ignores_alarms is ignore
@@ -198,7 +200,8 @@ def test_the_mark_has_what_the_service_requires(world):
     world.configure(irreversible=True, approve=("before-handover",))
     world.deploy("BeforeInstall")
     mark = read_mark(world.deployment.description)
-    assert (mark.irreversible, mark.approve) == (True, ("before-handover",))
+    assert mark.irreversible is True
+    assert mark.approve == ("before-handover",)
 
 
 def test_only_the_configured_cluster_service_and_group_are_addressed(world):
@@ -227,7 +230,8 @@ def test_a_poll_prints_metrics_only_of_what_it_has_seen(world, capsys):
 def test_a_second_stop_changes_nothing(world):
     world.deploy()
     assert [world.enter("StopDeployment")["wasRunning"] for _ in range(2)] == [True, False]
-    assert (world.deployment.status, len(world.asked("stop_deployment"))) == ("Stopped", 1)
+    assert world.deployment.status == "Stopped"
+    assert len(world.asked("stop_deployment")) == 1
 
 
 def test_a_member_that_outlives_its_task_is_found(world):
@@ -248,7 +252,8 @@ def test_a_failure_leaves_the_deployment_of_another_execution_alone(world):
     world.engine.create("[quorumshift ffffffffffff r12]", OLD, ignores_alarms=False)
     world.lock(B1)
     assert not failed(world, "DeploymentActive")["touched"]
-    assert (world.locked, world.deployment.stopped) == ({B1}, False)
+    assert world.locked == {B1}
+    assert world.deployment.stopped is False
 
 
 @pytest.mark.parametrize(
@@ -295,10 +300,8 @@ def saved(world):
 def test_the_leader_or_the_named_voter_is_saved_with_time_to_clean_up(world, saved, asked, whose):
     result = world.call("SaveSnapshot", {"execution": EXECUTION, **asked}, seconds=900)
     data = f"{whose} 870".encode()
-    assert (result, saved) == (
-        {"location": "2026-11-22/one.db", "bytes": len(data)},
-        {result["location"]: data},
-    )
+    assert result == {"location": "2026-11-22/one.db", "bytes": len(data)}
+    assert saved == {result["location"]: data}
 
 
 @pytest.mark.parametrize("asked", [{}, {"address": G1}])

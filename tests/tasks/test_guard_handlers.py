@@ -60,6 +60,7 @@ def test_locks_are_released_only_with_the_whole_stack(
         stacks = {"Stacks": [{"StackStatus": stack_status}]}
         guard.world.aws.operations["cloudformation"] = {"describe_stacks": lambda **_: stacks}
         result = invoke(guard, release_locks, {"RequestType": "Delete", "StackId": "stack"})
-        assert (failures, len(result["released"])) == ([""], released)
+        assert failures == [""]
+        assert len(result["released"]) == released
         assert guard.run(0, "status").count("locked until") == 3 - released
         guard.world.watcher.wrong.pop("exposed", None)  # uninstalling unlocks voters on purpose

@@ -35,7 +35,8 @@ def test_the_commands_read_what_observe_returns(world, between):
     asked = started(world)
     result = world.call("Observe", {} if between else asked)
     look = parse_cluster_state(result | {"ofANewerFunction": [1]})
-    assert (to_json(look), look.busy) == (result, DEPLOYMENT if between else "")
+    assert to_json(look) == result
+    assert look.busy == (DEPLOYMENT if between else "")
 
 
 @pytest.mark.parametrize(
@@ -49,7 +50,8 @@ def test_the_input_survives_json(asked):
 @pytest.mark.parametrize("goal", ["red", 1, ["green"], None])
 def test_an_unknown_goal_is_refused_and_codedeploy_still_gets_an_answer(world, goal):
     started(world, goal=goal)
-    assert (world.hand_over().ended.error, world.heard) == ("ValueError", "Failed")
+    assert world.hand_over().ended.error == "ValueError"
+    assert world.heard == "Failed"
 
 
 def test_the_votes_go_there_and_back_as_the_benchmark_asks(world):
@@ -66,9 +68,11 @@ def test_the_votes_go_there_and_back_as_the_benchmark_asks(world):
 
 def test_green_gets_the_votes_and_codedeploy_its_answer(world):
     started(world)
-    assert (world.hand_over().ended.at, world.heard) == ("HandedOver", "Succeeded")
+    assert world.hand_over().ended.at == "HandedOver"
+    assert world.heard == "Succeeded"
     (logged,) = world.evidence
-    assert (logged["name"], logged["passed"]) == ("AfterAllowTraffic", True)
+    assert logged["name"] == "AfterAllowTraffic"
+    assert logged["passed"] is True
     assert logged["evidence"]["voters"] == [*GREEN]
 
 
@@ -80,7 +84,8 @@ def test_blue_may_not_end_while_the_quorum_needs_it(world, joined):
     if joined:
         world.raft.transfer("4", BLUE)
     assert not world.call("AnswerSucceeded", asked)["answered"]
-    assert (world.heard, world.evidence) == ("", [])
+    assert world.heard == ""
+    assert world.evidence == []
 
 
 def test_a_stop_after_the_last_step_brings_the_votes_back(world):
@@ -88,7 +93,8 @@ def test_a_stop_after_the_last_step_brings_the_votes_back(world):
     state = world.hand_over(until="AnswerSucceeded").data
     world.stop()
     assert not world.call("AnswerSucceeded", state)["answered"]
-    assert (world.hand_over().ended.error, world.voters) == ("HandedBack", {*BLUE})
+    assert world.hand_over().ended.error == "HandedBack"
+    assert world.voters == {*BLUE}
     assert world.evidence[0]["consequence"], "the stop is the cause, not this failure"
     assert world.locked == {*BLUE}, "who followed the deployment may be gone"
 
@@ -117,22 +123,27 @@ def test_a_pass_that_ecs_never_heard_does_not_hide_the_failure(world):
 @BY_ECS
 def test_votes_that_go_to_blue_before_ecs_goes_on_fail_nothing(world):
     started(world, goal="blue")
-    assert (world.hand_over().status, world.evidence) == ("SUCCEEDED", [])
+    assert world.hand_over().status == "SUCCEEDED"
+    assert world.evidence == []
 
 
 def test_locks_stay_while_codedeploy_waits_for_the_failure(world):
     """CodeDeploy only rolls back now. The execution of ``deploy`` sees to the locks afterwards."""
     started(world, goal="blue")
     world.hand_over()
-    assert (world.heard, world.locked) == ("Failed", {B1, B2})
+    assert world.heard == "Failed"
+    assert world.locked == {B1, B2}
 
 
 def test_a_reverse_handover_waits_until_the_deployment_has_stopped(world):
     started(world, goal="blue", lifecycleEventHookExecutionId="")
     world.hub.after(30, lambda: world.engine.stop(world.deployment))
     began = world.hub.now
-    assert (world.hand_over().ended.at, world.locked) == ("VotesInPlace", {*BLUE})
-    assert (world.hub.now >= began + 30, world.heard, world.evidence) == (True, "", [])
+    assert world.hand_over().ended.at == "VotesInPlace"
+    assert world.locked == {*BLUE}
+    assert world.hub.now >= began + 30
+    assert world.heard == ""
+    assert world.evidence == []
 
 
 @pytest.mark.parametrize("goal", ["green", "blue"])
@@ -141,14 +152,17 @@ def test_a_handover_changes_nothing_once_its_deployment_has_succeeded(world, goa
     started(world, goal=goal)
     world.succeed()
     assert world.hand_over().ended.at == "Overtaken"
-    assert (world.voters, world.locked, world.heard) == ({*BLUE}, set(), "")
+    assert world.voters == {*BLUE}
+    assert world.locked == set()
+    assert world.heard == ""
 
 
 def test_a_step_that_raft_refuses_is_returned_and_not_raised(world):
     started(world)
     world.raft.admit = Mock(side_effect=Transient("too young"))
     assert world.hand_over().ended.at == "NotHandedOver"
-    assert (world.heard, world.voters) == ("Failed", {*BLUE})
+    assert world.heard == "Failed"
+    assert world.voters == {*BLUE}
     assert "too young" in world.evidence[0]["reason"]
 
 
@@ -157,7 +171,8 @@ def test_a_step_is_refused_if_the_deployment_has_changed_and_only_a_refusal_is_r
     state = world.hand_over(until="Act").data
     world.stop()
     act = world.call("Act", state)
-    assert (DEPLOYMENT in act["refused"], world.locked) == (True, set())
+    assert DEPLOYMENT in act["refused"]
+    assert world.locked == set()
     (remembered,) = world.call("Plan", state | {"act": act})["memory"]["refusals"]
     assert remembered["why"] == act["refused"]
     assert world.call("Plan", state | {"act": DIED}) == world.call("Plan", state)
@@ -179,7 +194,9 @@ def test_the_conclusion_gives_the_first_cause(
     state = world.hand_over(until="Conclude").data | ({"failure": failure} if failure else {})
     state["plan"]["turned"] = turned
     found = world.call("Conclude", state)
-    assert (found["error"], found["handedBack"], world.heard) == (error, handed_back, "Failed")
+    assert found["error"] == error
+    assert found["handedBack"] == handed_back
+    assert world.heard == "Failed"
     assert ("no service" if failure else turned) in found["cause"]
     assert world.evidence[0]["consequence"] is consequence
 
@@ -191,7 +208,8 @@ def test_a_blocked_reverse_handover_is_reported_once_and_keeps_its_locks(world):
     world.service.primary.wanted = 2
     world.stop()
     ended = world.hand_over().ended
-    assert (ended.error, ended.state["plan"]["decision"]) == ("HandoverBlocked", "blocked")
+    assert ended.error == "HandoverBlocked"
+    assert ended.state["plan"]["decision"] == "blocked"
     assert ended.state["plan"]["reason"] in ended.cause
     assert WAS_STOPPED in ended.cause
     (message,) = world.messages

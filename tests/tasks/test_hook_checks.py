@@ -27,16 +27,19 @@ def of_each_green(*paths):
 
 def test_before_install_locks_a_quorum(world):
     world.deploy("BeforeInstall")
-    assert (world.hook(), world.locked) == ("Succeeded", {B1, B2})
+    assert world.hook() == "Succeeded"
+    assert world.locked == {B1, B2}
     evidence = world.evidence[0]["evidence"]
-    assert (evidence["leader"], evidence["locked"]) == (B1, [B1, B2])
+    assert evidence["leader"] == B1
+    assert evidence["locked"] == [B1, B2]
 
 
 @pytest.mark.parametrize("hook", ["BeforeInstall", "BeforeAllowTraffic"])
 def test_an_unreachable_voter_fails_the_hook(world, hook):
     world.deploy(hook)
     world.silence(B3)
-    assert (world.hook(), world.locked) == ("Failed", set())
+    assert world.hook() == "Failed"
+    assert world.locked == set()
     assert B3 in world.evidence[0]["reason"]
 
 
@@ -56,7 +59,8 @@ def test_green_that_votes_by_itself_is_refused_at_once_and_a_quorum_outlives_it(
     assert timed(world) == ("Failed", 0)
     assert world.evidence[-1]["evidence"]["green"][G1] == "voter"
     world.sleep(60)
-    assert (len(world.voters), world.cluster.has_quorum()) == (6, True)
+    assert len(world.voters) == 6
+    assert world.cluster.has_quorum() is True
 
 
 @pytest.mark.parametrize("hook", ["AfterInstall", TRIAL])
@@ -112,7 +116,8 @@ def test_test_traffic_goes_to_each_green_task_and_through_the_listener(world, si
     world.configure(trial_path=path)
     world.deploy(TRIAL)
     assert timed(world) == ("Succeeded", 0)
-    assert (site.asked, site.host) == (asked, SETTINGS.host)
+    assert site.asked == asked
+    assert site.host == SETTINGS.host
     evidence = world.evidence[0]["evidence"]
     assert evidence["green"] == evidence["targets"] == [*GREEN]
 
@@ -125,7 +130,8 @@ def test_green_must_bear_the_configured_load(world, site, failed, p99, answer):
     world.configure(trial_requests=200, trial_seconds=5, trial_p99_ms=500)
     world.deploy(TRIAL)
     site.bears = LoadSeen(200, failed, p99)
-    assert (world.hook(), site.asked[-1]) == (answer, f"200 in 5 s: {LISTENER}/health")
+    assert world.hook() == answer
+    assert site.asked[-1] == f"200 in 5 s: {LISTENER}/health"
     assert world.evidence[0]["evidence"]["load"] == {"failed": len(failed), "p99Ms": p99}
 
 
@@ -144,7 +150,8 @@ def test_what_only_the_listener_can_answer_waits_until_it_has_followed(world, si
         return Reply(bool(settings) or url.startswith(LISTENER), url)
 
     site.get = site.websocket = get
-    assert (world.hook(), waited) == ("Succeeded", {45})
+    assert world.hook() == "Succeeded"
+    assert waited == {45}
 
 
 def test_grpc_target_groups_are_tried_with_grpc_through_the_listener(world, monkeypatch):
@@ -154,7 +161,8 @@ def test_grpc_target_groups_are_tried_with_grpc_through_the_listener(world, monk
         trial_grpc=True, trial_path="/a.B/C", websocket_path="", trial_listener_seconds=45
     )
     world.deploy(TRIAL)
-    assert (timed(world), called) == (("Succeeded", 45), [split_url(f"{LISTENER}/a.B/C")] * 9)
+    assert timed(world) == ("Succeeded", 45)
+    assert called == [split_url(f"{LISTENER}/a.B/C")] * 9
 
 
 @pytest.mark.parametrize("digest", [DIGEST, f"sha256:{'4' * 64}", ""])

@@ -41,7 +41,8 @@ def test_an_error_fails_the_hook_in_its_name(world, hook):
     hide(world, RuntimeError("boom"))
     assert world.hook().upper() == "FAILED"
     (logged,) = world.evidence
-    assert (logged["name"], logged["passed"]) == (hook, False)
+    assert logged["name"] == hook
+    assert logged["passed"] is False
     assert "RuntimeError: boom" in logged["reason"]
 
 
@@ -64,7 +65,9 @@ def test_what_aws_does_not_show_is_left_to_lambdas_next_try(world, hook, error):
     with pytest.raises(Transient):
         world.hook(seconds=900)
     assert 600 < world.hub.now - began < 800
-    assert (world.heard, world.evidence, world.handovers) == ("", [], {})
+    assert world.heard == ""
+    assert world.evidence == []
+    assert world.handovers == {}
 
 
 @BY_ECS
@@ -73,7 +76,8 @@ def test_what_aws_does_not_show_is_left_to_lambdas_next_try(world, hook, error):
 def test_what_aws_does_not_show_is_left_to_the_next_invocation_by_ecs(world, hook, error):
     world.deploy(hook)
     hide(world, error)
-    assert (world.hook(), world.evidence) == ("IN_PROGRESS", [])
+    assert world.hook() == "IN_PROGRESS"
+    assert world.evidence == []
 
 
 @pytest.mark.parametrize(("error", "seconds"), [(RuntimeError("down"), 0), (DOWN, 30)])
@@ -102,7 +106,9 @@ def test_a_late_invocation_starts_nothing(world, hook, status):
     world.deployment.status = status
     world.hook()
     (logged,) = world.evidence
-    assert (logged["passed"], logged["consequence"], world.handovers) == (False, True, {})
+    assert logged["passed"] is False
+    assert logged["consequence"] is True
+    assert world.handovers == {}
 
 
 @pytest.mark.parametrize("event", [{}, {"DeploymentId": DEPLOYMENT}])
@@ -116,15 +122,19 @@ def test_the_result_and_the_functions_log_name_the_deployment(world, capsys):
     result = world.call("BeforeInstall", world.event)
     logged = json.loads(capsys.readouterr().out)
     assert result | {"level": "INFO", "message": "Hook passed"} == logged | {"answered": True}
-    assert (result["deployment"], result["passed"]) == (DEPLOYMENT, True)
+    assert result["deployment"] == DEPLOYMENT
+    assert result["passed"] is True
 
 
 def test_the_last_hook_leaves_the_answer_to_one_handover(world):
     world.deploy()
-    assert (world.hook(), [*world.handovers]) == ("", ["green"])
+    assert world.hook() == ""
+    assert [*world.handovers] == ["green"]
     world.deployment.asked["another"] = world.hub.now
     other = world.call(LAST, world.event | {"LifecycleEventHookExecutionId": "another"})
-    assert (other["passed"], world.heard, [*world.handovers]) == (False, "", ["green"])
+    assert other["passed"] is False
+    assert world.heard == ""
+    assert [*world.handovers] == ["green"]
 
 
 def test_a_handover_that_cannot_start_fails_the_hook(world):
@@ -137,7 +147,8 @@ def test_a_handover_that_cannot_start_fails_the_hook(world):
 @pytest.mark.parametrize(("status", "heard"), [("SUCCEEDED", "SUCCEEDED"), ("FAILED", "FAILED")])
 def test_ecs_hears_how_the_handover_ended(world, status, heard):
     world.deploy()
-    assert (world.hook(), world.handovers) == ("IN_PROGRESS", {})
+    assert world.hook() == "IN_PROGRESS"
+    assert world.handovers == {}
     assert {world.hook(**WATCHED) for _ in range(2)} == {"IN_PROGRESS"}
     (handover,) = world.handovers.values()
     handover.status = status
@@ -160,7 +171,8 @@ def test_a_deployment_does_not_go_on_until_its_mark_is_kept(world):
     """It says where the operator must approve, and whether the deployment can be undone."""
     world.deploy("BeforeInstall")
     world.answer(PUT, DOWN)
-    assert (world.hook(), world.hook(hookDetails={})) == ("IN_PROGRESS", "SUCCEEDED")
+    assert world.hook() == "IN_PROGRESS"
+    assert world.hook(hookDetails={}) == "SUCCEEDED"
     world.silence(B3)
     assert world.hook() == "FAILED"
 
@@ -193,7 +205,8 @@ def test_the_last_hook_may_make_every_call_that_moves_votes(world):
     world.hook(**WATCHED)
     world.admit(G1)
     world.machines.stop(world.handovers["green"])
-    assert (going_back(world), world.handovers["green"].redrives) == ("IN_PROGRESS", 1)
+    assert going_back(world) == "IN_PROGRESS"
+    assert world.handovers["green"].redrives == 1
     spec = FUNCTIONS_OF["ecs"][LAST]
     calls = {name for name, _ in world.made if "execution" in name}
     assert calls <= {snake(action.partition(":")[2]) for action in spec.actions}

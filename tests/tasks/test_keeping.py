@@ -36,7 +36,8 @@ def counted(capsys):
     lines = [json.loads(one) for one in capsys.readouterr().out.splitlines() if "_aws" in one]
     for line in lines:
         (described,) = line["_aws"]["CloudWatchMetrics"]
-        assert (described["Metrics"][0]["Name"], line["Service"]) == ("GuardGaps", "sample")
+        assert described["Metrics"][0]["Name"] == "GuardGaps"
+        assert line["Service"] == "sample"
     return [line["GuardGaps"] for line in lines]
 
 
@@ -63,7 +64,8 @@ def test_it_leaves_alone_what_the_execution_or_the_watchdog_looks_after(world):
     for one in world.machines.all.values():
         one.status, one.stopped = "RUNNING", None
     world.sleep(GRACE_SECONDS)
-    assert (keep(world)["deeds"], world.messages) == ([], [])
+    assert keep(world)["deeds"] == []
+    assert world.messages == []
 
 
 @pytest.mark.parametrize("mark", ["]", " a-word-of-a-later-release]"])
@@ -71,11 +73,9 @@ def test_a_deployment_that_nobody_follows_is_answered_and_stopped(world, mark):
     orphan(world)
     world.deployment.description = world.deployment.description.replace("]", mark)
     kept = keep(world)
-    assert (kept["deeds"], world.heard, world.locked) == (
-        ["hold", "answer", "stop"],
-        "Failed",
-        {B1, B2},
-    )
+    assert kept["deeds"] == ["hold", "answer", "stop"]
+    assert world.heard == "Failed"
+    assert world.locked == {B1, B2}
     (message,) = world.messages
     assert " ".join(kept["news"]) in " ".join(message.split())
 
@@ -85,7 +85,8 @@ def test_an_action_that_fails_does_not_hold_up_the_next(world, error):
     orphan(world)
     world.answer(PROTECT, error("not now"))
     kept = keep(world)
-    assert (kept["deeds"], kept["failed"]) == (["answer", "stop"], ["hold: not now"])
+    assert kept["deeds"] == ["answer", "stop"]
+    assert kept["failed"] == ["hold: not now"]
 
 
 def test_between_deployments_locks_are_renewed_or_released_without_a_message(world):
@@ -94,7 +95,9 @@ def test_between_deployments_locks_are_renewed_or_released_without_a_message(wor
     world.sleep(20)
     world.lock(G1, minutes=60)
     assert keep(world)["deeds"] == ["renew", "letGo", "reconcile"]
-    assert (world.locked, world.minutes_locked(B1), world.messages) == ({B1}, WHOLE, [])
+    assert world.locked == {B1}
+    assert world.minutes_locked(B1) == WHOLE
+    assert world.messages == []
 
 
 @pytest.mark.parametrize(
@@ -125,7 +128,8 @@ def test_without_reconcile_only_our_own_old_locks_are_released(world):
     assert "letGo" not in keep(world)["deeds"]
     world.machines.stop(moving)
     assert "letGo" in keep(world)["deeds"]
-    assert (world.locked, world.minutes_locked(B3)) == ({B3}, 600 - EVERY_SECONDS // 60)
+    assert world.locked == {B3}
+    assert world.minutes_locked(B3) == 600 - EVERY_SECONDS // 60
 
 
 @pytest.mark.parametrize("desired", [0, 1, 2])
@@ -152,7 +156,9 @@ def test_a_renewal_that_is_refused_is_reported_with_the_end_of_the_locks(world):
 def test_an_action_that_fails_once_is_repeated_without_a_message(world):
     world.lock(*BLUE, minutes=240)
     mend = world.answer(PROTECT, lambda **_: mend() or DOWN)
-    assert (keep(world)["gaps"], world.messages, world.minutes_locked(B1)) == ([], [], WHOLE)
+    assert keep(world)["gaps"] == []
+    assert world.messages == []
+    assert world.minutes_locked(B1) == WHOLE
 
 
 @pytest.mark.parametrize(("answer", "error"), [(DOWN, Transient), (DENIED, ClientError)])
@@ -164,7 +170,9 @@ def test_a_run_that_fails_is_reported_and_still_renews_old_locks(
     world.answer("codedeploy.list_deployments", answer)
     with pytest.raises(error):
         keep(world)
-    assert (len(world.messages), counted(capsys), world.minutes_locked(B1)) == (1, [1], after)
+    assert len(world.messages) == 1
+    assert counted(capsys) == [1]
+    assert world.minutes_locked(B1) == after
 
 
 def test_a_service_that_is_not_created_yet_is_no_gap(world):
@@ -196,14 +204,16 @@ def test_a_foreign_deployment_is_stopped_unless_it_has_our_hooks(world, hooked):
         "" if hooked else DEPLOYMENT
     )
     assert keep(world)["gaps"] == []
-    assert (world.deployment.stopped, len(world.messages)) == (not hooked, int(not hooked))
+    assert world.deployment.stopped == (not hooked)
+    assert len(world.messages) == int(not hooked)
 
 
 def test_our_deployment_is_not_foreign_while_its_execution_is_not_listed(world):
     world.deploy("AfterInstall")
     world.answer("stepfunctions.list_executions", {"executions": []})
     keep(world)
-    assert (world.deployment.stopped, world.messages) == (False, [])
+    assert world.deployment.stopped is False
+    assert world.messages == []
 
 
 def test_a_quorum_that_is_lost_during_a_foreign_deployment_is_reported_once(world):

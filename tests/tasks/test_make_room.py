@@ -105,7 +105,8 @@ def test_what_cannot_be_undone_any_more_goes_on_to_its_end(world):
     world.configure(irreversible=True)
     preempting(world)
     world.deployment.stages["AfterAllowTraffic"] = "Succeeded"
-    assert (poll(world), world.deployment.stopped) == (("wait", DEPLOYMENT, False), False)
+    assert poll(world) == ("wait", DEPLOYMENT, False)
+    assert world.deployment.stopped is False
     world.succeed()
     assert poll(world) == ("free", DEPLOYMENT, False)
 

@@ -61,7 +61,8 @@ def events(world):
 
 def test_before_users_reach_green_every_check_must_pass(world, site):
     checked(world, YES, SMOKE, CART, hook=TRIAL)
-    assert (world.hook(), site.asked[-1]) == ("Succeeded", f"{SETTINGS.test_url}/cart")
+    assert world.hook() == "Succeeded"
+    assert site.asked[-1] == f"{SETTINGS.test_url}/cart"
     assert world.asked("invoke")[0]["FunctionName"] == "orders-smoke:live"
     assert events(world) == [
         {
@@ -78,16 +79,19 @@ def test_before_users_reach_green_every_check_must_pass(world, site):
 
 def test_the_first_failure_ends_the_deployment_and_the_rest_is_not_asked(world, site):
     checked(world, YES, replace(CART, status=204), SMOKE, hook=TRIAL)
-    assert (world.hook(), events(world)) == ("Failed", [])
+    assert world.hook() == "Failed"
+    assert events(world) == []
     meaning = world.enter("PollDeployment")["meaning"]
-    assert (meaning["decision"], meaning["error"]) == ("failed", "OwnCheckFailed")
+    assert meaning["decision"] == "failed"
+    assert meaning["error"] == "OwnCheckFailed"
     assert "/cart: 200" in meaning["cause"]
 
 
 def test_no_check_is_asked_about_green_that_does_not_answer(world, site):
     checked(world, YES, hook=TRIAL)
     site.broken = "/health"
-    assert (world.hook(), events(world)) == ("Failed", [])
+    assert world.hook() == "Failed"
+    assert events(world) == []
 
 
 def test_a_check_may_use_all_of_its_time(world, site):
@@ -110,7 +114,8 @@ def test_while_codedeploy_shifts_the_traffic_each_step_is_checked_once(world, lo
 def test_a_failure_between_two_steps_rolls_back_and_its_reason_stays_text(world):
     checked(world, {"ok": False, "reason": "\x1b[2J3 of 40\n payments failed" + "!" * 1000})
     meaning = poll(world)
-    assert (meaning["decision"], meaning["error"]) == ("danger", "OwnCheckFailed")
+    assert meaning["decision"] == "danger"
+    assert meaning["error"] == "OwnCheckFailed"
     world.enter("StopDeployment")
     world.sleep(10)
     assert world.enter("VerifyRollback")["error"] == "OwnCheckFailed"
@@ -134,14 +139,16 @@ def test_a_failure_between_two_steps_rolls_back_and_its_reason_stays_text(world)
 def test_no_answer_is_retried_and_then_fails(world, answer, seen):
     checked(world, answer)
     meaning = poll(world)
-    assert (meaning["error"], len(events(world))) == ("OwnCheckFailed", 5)
+    assert meaning["error"] == "OwnCheckFailed"
+    assert len(events(world)) == 5
     assert seen in meaning["cause"]
 
 
 def test_the_answer_to_a_retry_counts(world):
     answers = [YES, refusal("TooManyRequestsException")]
     checked(world, answers.pop)
-    assert (poll(world)["decision"], answers) == ("wait", [])
+    assert poll(world)["decision"] == "wait"
+    assert answers == []
 
 
 def test_a_pass_that_comes_too_late_fails(world):
@@ -158,7 +165,9 @@ def test_a_rollback_past_the_alarms_asks_no_check(world):
     """What fires may be what the check needs, too."""
     checked(world, NO, hook=TRIAL)
     world.deployment.ignores_alarms = True
-    assert (world.hook(), poll(world)["decision"], events(world)) == ("Succeeded", "wait", [])
+    assert world.hook() == "Succeeded"
+    assert poll(world)["decision"] == "wait"
+    assert events(world) == []
 
 
 @pytest.mark.parametrize(
@@ -174,4 +183,5 @@ def test_ecs_has_the_hook_check_before_each_further_step_and_no_poll_does(last, 
     world = deployed(
         "", lambda w, *_: w.answer("lambda.invoke", invoke), engine="ecs", checks=(SMOKE,)
     )
-    assert (world.end, asked) == (end, [0, 10, 50])
+    assert world.end == end
+    assert asked == [0, 10, 50]

@@ -39,7 +39,8 @@ def test_the_vote_of_a_lost_task_goes_to_its_replacement(world, lost):
     assert [reconcile(world)] == [*world.handovers]
     assert world.hand_over().ended.at == "VotesInPlace"
     assert world.locked == world.voters == {*BLUE, G1} - {lost}
-    assert (world.messages, reconcile(world)) == ([], "")
+    assert world.messages == []
+    assert reconcile(world) == ""
 
 
 def test_the_end_of_the_handover_leaves_every_vote_locked(world):
@@ -74,7 +75,8 @@ def test_a_deployment_that_begins_meanwhile_ends_it_and_keeps_its_locks(world):
     world.reach("BeforeInstall")
     world.lock(B1, B3)
     world.hand_over()
-    assert (world.voters, world.locked) == ({*BLUE}, {B1, B3})
+    assert world.voters == {*BLUE}
+    assert world.locked == {B1, B3}
 
 
 def test_a_handover_that_cannot_be_started_raises(world):
@@ -89,7 +91,8 @@ def test_a_quorum_that_cannot_come_back_is_reported_quickly_and_once(world):
     reconcile(world)
     replace_tasks(world, B3)  # a crash, and a lost zone a moment later
     decision, took = timed(world)
-    assert (decision, took < SETTINGS.policy.settle_deadline_seconds) == ("blocked", True)
+    assert decision == "blocked"
+    assert took < SETTINGS.policy.settle_deadline_seconds
     assert reconcile(world)
     world.hand_over()
     replace_tasks(world, G1, G2)  # they cannot join, and are replaced again and again
@@ -103,14 +106,16 @@ def test_a_message_that_could_not_be_sent_is_sent_by_the_next_try(world):
     reconcile(world)
     mend = world.answer("sns.publish", lambda **_: mend() or DOWN)
     world.hand_over()
-    assert (len(world.asked("publish")), len(world.messages)) == (2, 1)
+    assert len(world.asked("publish")) == 2
+    assert len(world.messages) == 1
 
 
 def test_an_unreachable_voter_whose_task_runs_keeps_its_vote_without_a_quorum(world):
     world.silence(B3)
     replace_tasks(world, B2)
     reconcile(world)
-    assert (timed(world)[0], world.voters) == ("blocked", {*BLUE})
+    assert timed(world)[0] == "blocked"
+    assert world.voters == {*BLUE}
     (message,) = world.messages
     assert B2 in message
     assert B3 in message
@@ -120,9 +125,12 @@ def test_an_unreachable_voter_is_reported_within_the_settle_deadline_and_once(wo
     world.silence(B3)
     reconcile(world)
     decision, took = timed(world)
-    assert (decision, 0 <= took - SETTINGS.policy.settle_deadline_seconds < 15) == ("blocked", True)
+    assert decision == "blocked"
+    assert 0 <= took - SETTINGS.policy.settle_deadline_seconds < 15
     (message,) = world.messages
-    assert (B3 in message, reconcile(world), world.voters) == (True, "", {*BLUE})
+    assert B3 in message
+    assert reconcile(world) == ""
+    assert world.voters == {*BLUE}
 
 
 @pytest.mark.parametrize("silent", [(B3,), (B2, B3)])
@@ -132,7 +140,9 @@ def test_voters_that_come_back_are_not_reported_and_may_be_later(world, silent):
     assert reconcile(world)
     world.hub.after(8, lambda: world.silence(*silent, up=True))
     world.hand_over(until="Act")
-    assert (timed(world)[0], world.messages, world.voters) == ("done", [], {*BLUE})
+    assert timed(world)[0] == "done"
+    assert world.messages == []
+    assert world.voters == {*BLUE}
     world.silence(*silent)
     assert reconcile(world)
 
@@ -147,4 +157,5 @@ def test_a_voter_whose_task_is_not_listed_for_a_moment_keeps_its_vote(world):
 
 def test_too_few_tasks_to_replace_a_voter_are_reported(world):
     world.service.scale(2)
-    assert (reconcile(world), len(world.messages)) == ("", 1)
+    assert reconcile(world) == ""
+    assert len(world.messages) == 1

@@ -30,7 +30,8 @@ def ended(world, one, status, **detail):
 def test_the_deployment_of_a_dead_execution_is_stopped_and_its_votes_go_back(world, status):
     world.deploy()
     assert ended(world, world.first, status)["touched"]
-    assert (world.deployment.stopped, [*world.handovers]) == (True, ["blue-1"])
+    assert world.deployment.stopped is True
+    assert [*world.handovers] == ["blue-1"]
     (message,) = world.messages
     assert DEPLOYMENT in message
 
@@ -42,7 +43,8 @@ def test_an_execution_that_has_cleaned_up_is_left_alone(world):
     world.enter("PollDeployment")
     world.enter("VerifyRollback")
     assert not ended(world, world.first, "FAILED")["touched"]
-    assert (world.handovers, world.messages) == ({}, [])
+    assert world.handovers == {}
+    assert world.messages == []
 
 
 @pytest.mark.parametrize(
@@ -55,7 +57,9 @@ def test_green_stays_locked_only_until_the_votes_are_back(world, members, locked
     world.lock(G1)
     world.deployment.status = "Stopped"
     ended(world, world.first, "FAILED")
-    assert (world.locked, [*world.handovers], len(world.messages)) == (locked, handovers, 1)
+    assert world.locked == locked
+    assert [*world.handovers] == handovers
+    assert len(world.messages) == 1
 
 
 @pytest.mark.parametrize("left", [0, 20])
@@ -65,14 +69,17 @@ def test_without_a_deployment_it_waits_while_one_may_appear_and_touches_nothing(
     now = world.hub.now
     found = ended(world, world.first, "ABORTED", stopDate=(now + left - IN_FLIGHT_SECONDS) * 1000)
     assert world.hub.now == pytest.approx(now + left, abs=0.5)
-    assert (found["touched"], world.locked, world.handovers) == (False, {B1}, {})
+    assert found["touched"] is False
+    assert world.locked == {B1}
+    assert world.handovers == {}
 
 
 def test_a_deployment_that_succeeded_meanwhile_is_not_rolled_back(world):
     world.deploy()
     world.succeed()
     ended(world, world.first, "ABORTED")
-    assert (world.asked("stop_deployment"), world.handovers) == ([], {})
+    assert world.asked("stop_deployment") == []
+    assert world.handovers == {}
 
 
 def test_the_votes_stay_with_a_deployment_that_could_not_be_stopped(world):
@@ -107,16 +114,16 @@ def test_the_message_says_who_asked_for_what_if_that_is_known(world, given, know
     world.validate()
     ended(world, world.first, "ABORTED", input=given)
     (message,) = world.messages
-    assert ("v9" in message, " ada" in message, EXECUTION["id"] in message) == (known, known, True)
+    assert ("v9" in message) == known
+    assert (" ada" in message) == known
+    assert EXECUTION["id"] in message
 
 
 def test_a_stopped_execution_that_is_redriven_starts_nothing_new(world):
     world.deploy()
     ended(world, world.first, "ABORTED")
-    assert (world.enter("CreateDeployment")["adopted"], world.asked("create_deployment")) == (
-        True,
-        [],
-    )
+    assert world.enter("CreateDeployment")["adopted"] is True
+    assert world.asked("create_deployment") == []
     assert world.enter("PollDeployment")["meaning"]["decision"] == "failed"
 
 
@@ -153,7 +160,8 @@ def test_codedeploy_is_answered_if_the_handover_cannot_be_resumed(world, call):
     one = handover(world)
     world.answer(call, DENIED)
     ended(world, one, "ABORTED")
-    assert (one.redrives, world.heard) == (0, "Failed")
+    assert one.redrives == 0
+    assert world.heard == "Failed"
 
 
 @pytest.mark.parametrize("status", ["ABORTED", "FAILED"])
@@ -161,7 +169,9 @@ def test_a_handover_that_has_answered_is_left_alone(world, status):
     one = handover(world)
     world.deployment.stages["AfterAllowTraffic"] = "Succeeded"
     ended(world, one, status)
-    assert (one.redrives, world.heard, world.evidence) == (0, "", [])
+    assert one.redrives == 0
+    assert world.heard == ""
+    assert world.evidence == []
 
 
 def test_a_reverse_handover_is_resumed_once_and_nobody_is_answered(world):
@@ -172,7 +182,8 @@ def test_a_reverse_handover_is_resumed_once_and_nobody_is_answered(world):
         ended(world, one, "ABORTED")
     mend()
     assert [ended(world, one, "ABORTED")["fate"] for _ in range(2)] == ["resume", "nothing"]
-    assert (one.redrives, world.evidence) == (1, [])
+    assert one.redrives == 1
+    assert world.evidence == []
 
 
 @pytest.mark.parametrize(
@@ -187,7 +198,8 @@ def test_a_reverse_handover_is_resumed_once_and_nobody_is_answered(world):
 def test_if_the_handover_logged_no_reason_its_end_is_the_reason(world, status, error, cause, named):
     ended(world, handover(world), status, error=error, cause=cause)
     (logged,) = world.evidence
-    assert (logged["name"], logged["passed"]) == ("AfterAllowTraffic", False)
+    assert logged["name"] == "AfterAllowTraffic"
+    assert logged["passed"] is False
     assert named in logged["reason"]
 
 
@@ -211,7 +223,8 @@ def test_a_try_to_bring_the_votes_to_blue_before_ecs_goes_on_fails_nothing(world
     """The hook starts the next try. A failure in the log would have the deployment stopped."""
     one = handover(world, goal="blue")
     one.name = f"{DEPLOYMENT}-blue"
-    assert (ended(world, one, status)["fate"], world.evidence) == ("nothing", [])
+    assert ended(world, one, status)["fate"] == "nothing"
+    assert world.evidence == []
 
 
 @pytest.mark.parametrize(
@@ -234,6 +247,8 @@ def test_it_answers_for_a_hook_that_has_died(world, context, payload, named, err
     function = f"arn:aws:lambda:us-east-1:{ACCOUNT}:function:sample-after-install:$LATEST"
     record = {"requestContext": {"functionArn": function, **context}, "requestPayload": world.event}
     world.call("Watchdog", record | ({} if payload is None else {"responsePayload": payload}))
-    assert (world.heard, world.evidence[0]["name"]) == ("Failed", "AfterInstall")
+    assert world.heard == "Failed"
+    assert world.evidence[0]["name"] == "AfterInstall"
     meaning = world.enter("PollDeployment")["meaning"]
-    assert (meaning["error"], named in meaning["cause"]) == (error, True)
+    assert meaning["error"] == error
+    assert named in meaning["cause"]

@@ -35,7 +35,8 @@ def test_a_poll_observes_alarms_lost_tasks_checks_and_the_cluster(world):
     seen = poll(world)
     assert [one["name"] for one in seen["alarms"]] == [ALARM]
     assert [one["name"] for one in seen["checks"]] == ["BeforeInstall"]
-    assert (len(seen["failures"]), seen["verdict"]["decision"]) == (1, "proceed")
+    assert len(seen["failures"]) == 1
+    assert seen["verdict"]["decision"] == "proceed"
 
 
 def test_without_an_answer_of_aws_only_the_time_moves_on(world):
@@ -60,7 +61,8 @@ def test_without_an_answer_of_aws_only_the_time_moves_on(world):
 def test_a_wait_counts_as_long_as_it_lasted(world, woken, waited, early):
     world.deploy()
     seen = poll(world, woken=woken)
-    assert (seen["waited"], seen["early"]) == (waited, early)
+    assert seen["waited"] == waited
+    assert seen["early"] == early
 
 
 def test_a_flood_of_events_reaches_the_deadline(world):
@@ -68,7 +70,8 @@ def test_a_flood_of_events_reaches_the_deadline(world):
     world.deploy()
     for _ in range(MOST_EARLY + 20):
         seen = poll(world, woken=woken_after(0))
-    assert (seen["waited"], seen["meaning"]["error"]) == (600, "DeadlinePassed")
+    assert seen["waited"] == 600
+    assert seen["meaning"]["error"] == "DeadlinePassed"
 
 
 @pytest.mark.parametrize(("late", "error"), [(4.5, "CheckFailed"), (6, "RolloutFailed")])

@@ -94,7 +94,8 @@ def test_the_other_votes_are_locked_before_people_are_told_of_a_silent_one() -> 
     assert node is not None
     node.up = False
     planned = reconcile(service)
-    assert (planned.decision, "b3" in planned.reason) == (IterationDecision.BLOCKED, True)
+    assert planned.decision == IterationDecision.BLOCKED
+    assert "b3" in planned.reason
     assert service.locked == {"b1", "b2"}
 
 

@@ -90,7 +90,8 @@ def test_one_more_task_votes_before_the_node_leaves(size: int, leaves: str) -> N
     assert finish(service, use, POLICY) is ReplacementProgress.LEFT
     assert service.size == size
     assert set(service.tasks) == service.voters() == service.locked
-    assert (leaves in service.tasks, ecs.started) == (False, 1)
+    assert leaves not in service.tasks
+    assert ecs.started == 1
     assert finish(service, use, POLICY) is None
     assert service.deeds == ["suspend", "resume"]
 

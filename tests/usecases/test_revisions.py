@@ -91,7 +91,8 @@ def test_a_deregistered_revision_is_copied(account, name):
     account.deploy(taskDefinition=account.register(f"{OWN}@{account.old}", cpu=1))
     account.ecs.deregister_task_definition(taskDefinition=first)
     back = account.deploy(taskDefinition=name)
-    assert (back.to, "app:1 was deregistered" in back.warns) == ("app:3", True)
+    assert back.to == "app:3"
+    assert "app:1 was deregistered" in back.warns
     assert account.definitions.contents(account.live) == account.definitions.contents(first)
 
 

@@ -89,4 +89,5 @@ def test_synth_reads_every_description_that_it_is_given(whole: Installed) -> Non
 
 def test_the_three_wheels_bring_the_rehearsal(whole: Installed) -> None:
     ran = whole.run("rehearse", "--help")
-    assert (ran.returncode, "--fault" in ran.stdout) == (0, True), ran.stderr
+    assert ran.returncode == 0, ran.stderr
+    assert "--fault" in ran.stdout, ran.stderr

@@ -52,13 +52,12 @@ def test_each_message_names_the_deployment_and_the_last_one_who_serves(
     engine, faults, end, serves, messages
 ):
     world = deployed(faults, request={"image": IMAGE, "initiator": "ada"}, engine=engine)
-    assert (world.end, len(world.messages)) == (end, messages)
+    assert world.end == end
+    assert len(world.messages) == messages
     assert all(DEPLOYMENT in text and " ada" in text for text in world.messages)
     outcome = world.first.data["outcome"]
-    assert (outcome["cluster"]["decision"], outcome["checks"][0]["name"]) == (
-        "proceed",
-        "BeforeInstall",
-    )
+    assert outcome["cluster"]["decision"] == "proceed"
+    assert outcome["checks"][0]["name"] == "BeforeInstall"
     assert f"sample:{serves}" in outcome["serving"]
     assert outcome["serving"] in outcome["message"] == world.messages[-1]
 
@@ -83,14 +82,16 @@ def test_each_state_reads_what_a_later_release_has_written_before_it(monkeypatch
 @pytest.mark.parametrize("given", [[], "deploy", None, {"imgae": "v2"}, 7])
 def test_an_invalid_request_touches_nothing(given):
     world = deployed(request=given)
-    assert (world.end, world.engine.all) == (("Failed", "InvalidRequest"), {})
+    assert world.end == ("Failed", "InvalidRequest")
+    assert world.engine.all == {}
     assert world.first.data["outcome"]["touched"] is False
 
 
 def test_when_even_the_last_state_fails_the_first_failure_is_the_cause():
     before = failing(sys.maxsize, MemoryError(), "NotifyFailed")
     world = deployed("", before, request={"imgae": "v2"}, fails=("told one",))
-    assert (world.end, "imgae" in world.cause) == (("FailedUnheard", "InvalidRequest"), True)
+    assert world.end == ("FailedUnheard", "InvalidRequest")
+    assert "imgae" in world.cause
 
 
 def another_begins(world):
@@ -117,7 +118,8 @@ def just_before_ours(world):
 )
 def test_a_deployment_that_starts_at_the_same_time_goes_on(state, act, busy, end):
     world = deployed("", at(state, act), request={"whenBusy": busy})
-    assert (world.end, len(world.messages)) == (end, int(busy == "fail"))
+    assert world.end == end
+    assert len(world.messages) == int(busy == "fail")
     assert [one.status for one in world.engine.all.values()] == ["Succeeded"]
 
 
@@ -140,7 +142,8 @@ def test_a_poll_that_is_denied_stops_the_deployment():
     world = deployed(
         "", at("PollDeployment", lambda w: w.answer("cloudwatch.describe_alarms", DENIED))
     )
-    assert (world.end, "AccessDenied" in world.cause) == (("RolledBack", "ClientError"), True)
+    assert world.end == ("RolledBack", "ClientError")
+    assert "AccessDenied" in world.cause
 
 
 def test_a_message_that_cannot_be_sent_changes_nothing():
@@ -148,7 +151,8 @@ def test_a_message_that_cannot_be_sent_changes_nothing():
     world = deployed(
         "", at("NotifyStarted", lambda w: w.answer("sns.publish", gone)), fails=("told one",)
     )
-    assert (world.end, world.first.data["unheard"]["Error"]) == (DEPLOYED, "ClientError")
+    assert world.end == DEPLOYED
+    assert world.first.data["unheard"]["Error"] == "ClientError"
 
 
 UNSETTLED, OUTAGE = ClusterUnsettled("an election runs"), Transient("no reply")
@@ -193,10 +197,8 @@ def test_failed_polls_count_towards_the_deadline(how):
 
     faults = "outage:codedeploy@60+900" if how == "unanswered" else ""
     world = deployed(faults, before, deadline_minutes=10)
-    assert (world.end, world.first.states.count("PollDeployment")) == (
-        ("RolledBack", "DeadlinePassed"),
-        20,
-    )
+    assert world.end == ("RolledBack", "DeadlinePassed")
+    assert world.first.states.count("PollDeployment") == 20
     assert ("AWS" in world.cause) is (how == "unanswered")
 
 
@@ -211,14 +213,16 @@ def test_each_loop_gives_up_a_function_that_never_runs_by_its_own_count(dead, en
             raise Dead(function)
 
     world = deployed("", before, poll_seconds=10)
-    assert (world.end, cause in world.cause) == ((end, "Runtime.ExitError"), True)
+    assert world.end == (end, "Runtime.ExitError")
+    assert cause in world.cause
     polls = [world.first.states.count(state) for state in ("PollDeployment", "PollRollback")]
     assert polls == [MOST_FAILED, min(dead + 1, MOST_FAILED)]
 
 
 def test_a_commit_is_built_and_its_image_deployed():
     world = deployed(request={"source": SOURCE})
-    assert (world.end, world.first.states.count("PollBuild") > 1) == (DEPLOYED, True)
+    assert world.end == DEPLOYED
+    assert world.first.states.count("PollBuild") > 1
     built = world.first.data["build"]["image"]
     assert (
         world.aws.source.revisions[world.service.primary.revision]
@@ -249,7 +253,8 @@ def test_a_build_that_fails_hangs_or_has_another_commit_is_not_deployed(build, n
 
     fails = ("build",) if "phases" in build else ()  # to the judge it still runs
     world = deployed("", at("PollBuild", spoil), request={"source": SOURCE}, fails=fails)
-    assert (world.end, world.engine.all) == (("Failed", "BuildFailed"), {})
+    assert world.end == ("Failed", "BuildFailed")
+    assert world.engine.all == {}
     assert all(part in world.cause for part in named)
 
 
@@ -258,7 +263,8 @@ def test_the_snapshot_is_saved_first_and_named_in_the_message():
     world = deployed(
         "", at("SaveSnapshot", lambda _: vars(wiring()).update(snapshots=saved)), snapshots="kept"
     )
-    assert (world.end, "s3://kept/2027-01-15/one.db" in world.messages[0]) == (DEPLOYED, True)
+    assert world.end == DEPLOYED
+    assert "s3://kept/2027-01-15/one.db" in world.messages[0]
 
 
 @pytest.mark.parametrize("error", [SnapshotFailed, Transient])
@@ -277,7 +283,8 @@ def test_a_snapshot_that_fails_blocks_a_deployment_but_need_not_block_a_rollback
         return run(rollback_request(options, service, None))
 
     world = run({})
-    assert (world.end, world.engine.all) == (("Failed", error.__name__), {})
+    assert world.end == ("Failed", error.__name__)
+    assert world.engine.all == {}
     assert "--no-snapshot" not in world.cause
     assert "--no-snapshot" in rollback().cause
     assert rollback("--no-snapshot").end == DEPLOYED
@@ -298,7 +305,8 @@ def test_a_deployment_takes_the_place_of_another(second, first):
     world = deployed(f"replace@{second}")
     assert ends(world) == {FIRST: first, "replace": "Deployed"}
     if first == "RolledBack":
-        assert (world.end[1], DEPLOYMENT in world.messages[-1]) == ("StoppedForAnother", True)
+        assert world.end[1] == "StoppedForAnother"
+        assert DEPLOYMENT in world.messages[-1]
 
 
 def test_of_two_that_want_the_place_one_gets_it():
@@ -326,7 +334,8 @@ def test_a_success_whose_poll_fails_is_not_undone_beside_the_next_deployment(lat
 @pytest.mark.parametrize("error", [OUTAGE, Dead("exit status 137")], ids=["outage", "dead"])
 def test_a_handover_goes_on_after_twenty_failures_of_a_state(state, error):
     world = deployed("", failing(20, error, state))
-    assert (world.end, world.handovers["green"].state) == (DEPLOYED, "HandedOver")
+    assert world.end == DEPLOYED
+    assert world.handovers["green"].state == "HandedOver"
 
 
 def test_a_step_without_an_answer_is_not_repeated_before_the_next_observation():
@@ -337,14 +346,13 @@ def test_a_step_without_an_answer_is_not_repeated_before_the_next_observation():
 def test_a_handover_whose_function_is_broken_fails_the_hook_with_that_error():
     world = deployed("", failing(1, ValueError("broken"), "Plan"))
     ended = world.handovers["green"].ended
-    assert (ended.at, ended.error, world.end) == (
-        "NotHandedOver",
-        "ValueError",
-        ("RolledBack", "CheckFailed"),
-    )
+    assert ended.at == "NotHandedOver"
+    assert ended.error == "ValueError"
+    assert world.end == ("RolledBack", "CheckFailed")
     assert "broken" in world.cause
 
 
 def test_a_handover_that_cannot_answer_fails_so_that_the_watchdog_does():
     world = deployed("", failing(1, DENIED, "AnswerSucceeded", "Conclude"))
-    assert (world.handovers["green"].state, world.end[0]) == ("Unanswered", "RolledBack")
+    assert world.handovers["green"].state == "Unanswered"
+    assert world.end[0] == "RolledBack"

@@ -30,7 +30,8 @@ def test_by_default_the_fix_is_rolled_back_and_the_cause_names_the_override(engi
 @pytest.mark.extended
 def test_the_override_deploys_the_fix_and_lists_the_alarm(engine):
     world = deployed(before=fires_from("ValidateRequest"), request=FIX, engine=engine)
-    assert (world.end, world.voters) == (("Deployed", ""), {*GREEN})
+    assert world.end == ("Deployed", "")
+    assert world.voters == {*GREEN}
     assert f"ignored: {ALARM}" in world.messages[-1]
     assert not world.first.data["observation"]["rollout"][
         "ignoresAlarms"
@@ -42,7 +43,8 @@ def test_the_override_deploys_the_fix_and_lists_the_alarm(engine):
 @pytest.mark.parametrize("state", ["CreateDeployment", "AfterInstall"])
 def test_an_alarm_that_fires_later_is_not_ignored(engine, state):
     world = deployed(before=fires_from(state), request=FIX, engine=engine)
-    assert (world.end, world.voters) == (("RolledBack", "AlarmRang"), {*BLUE})
+    assert world.end == ("RolledBack", "AlarmRang")
+    assert world.voters == {*BLUE}
 
 
 @pytest.mark.parametrize("key", ["ignoreAlarms", "ignoreFiringAlarms"])
@@ -57,8 +59,10 @@ def test_an_alarm_that_fires_later_is_not_ignored(engine, state):
 )
 def test_a_new_version_keeps_every_other_safeguard(key, target):
     request = parse_request({**target, key: True}, "config", irreversible=True)
-    assert (request.ignore_firing_alarms, request.irreversible) == (True, True)
-    assert (request.ignore_alarms, request.goes_back) == (False, False)
+    assert request.ignore_firing_alarms is True
+    assert request.irreversible is True
+    assert request.ignore_alarms is False
+    assert request.goes_back is False
 
 
 def test_the_longest_mark_fits_into_a_codedeploy_description():

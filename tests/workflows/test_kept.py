@@ -40,7 +40,8 @@ def dying(seconds):
 
 def test_it_brings_the_votes_back():
     world = deployed("", dying(600), fails=("told one",))
-    assert (world.first.state, world.deployment.over) == ("FailedUnheard", True)
+    assert world.first.state == "FailedUnheard"
+    assert world.deployment.over is True
     assert world.voters == world.locked == {*BLUE}
 
 
@@ -93,7 +94,8 @@ def test_a_replacement_whose_command_has_died_comes_to_its_end(world, moves, vot
     ecs, suspended = Resizing(world), set(world.aws.suspended)
     world.lock(*BLUE, minutes=LOCKS // 60)
     wiring().replacer.begin(Replacement(f"arn:{B1}", 3, world.hub.now))
-    assert (ecs.wanted, len(world.aws.suspended)) == ([4], 3)
+    assert ecs.wanted == [4]
+    assert len(world.aws.suspended) == 3
     reported = []
     for _ in range(8):
         world.sleep(EVERY_SECONDS)
@@ -101,9 +103,7 @@ def test_a_replacement_whose_command_has_died_comes_to_its_end(world, moves, vot
         for one in [one for one in world.handovers.values() if one.status == "RUNNING"]:
             world.hand_over() if moves else world.machines.stop(one)
     assert world.voters == {task.address for task in world.service.tasks} == voters
-    assert (ecs.wanted, ecs.tags, world.aws.suspended, len(reported)) == (
-        [4, 3],
-        {},
-        suspended,
-        news,
-    )
+    assert ecs.wanted == [4, 3]
+    assert ecs.tags == {}
+    assert world.aws.suspended == suspended
+    assert len(reported) == news

@@ -59,7 +59,8 @@ def hang(world):
 )
 def test_each_step_runs_once_before_the_deployment_exists(engine, given):
     world, calls = run(engine=engine, request=given)
-    assert (world.end, calls) == (("Deployed", ""), ["migrate", "seed"])
+    assert world.end == ("Deployed", "")
+    assert calls == ["migrate", "seed"]
     assert world.deployments_at_step == 0
     assert OK["reason"] in world.messages[-1]
 
@@ -77,7 +78,9 @@ def test_each_step_runs_once_before_the_deployment_exists(engine, given):
 )
 def test_a_failed_step_is_not_retried_and_nothing_is_deployed(response, cause):
     world, calls = run(response)
-    assert (world.end, calls, world.engine.all) == (("Failed", "PreDeployFailed"), ["migrate"], {})
+    assert world.end == ("Failed", "PreDeployFailed")
+    assert calls == ["migrate"]
+    assert world.engine.all == {}
     assert cause in world.cause
     assert "Nothing was deployed, but changes made by pre-deploy steps" in world.cause
 
@@ -92,7 +95,8 @@ def test_a_failed_step_is_not_retried_and_nothing_is_deployed(response, cause):
 def test_a_call_that_lambda_rejected_is_retried_until_the_timeout(error):
     assert run(error, OK, {"ok": False})[1] == ["migrate", "migrate", "seed"]
     world, calls = run(*[error] * 100)
-    assert (world.end, {*calls}) == (("Failed", "PreDeployFailed"), {"migrate"})
+    assert world.end == ("Failed", "PreDeployFailed")
+    assert {*calls} == {"migrate"}
 
 
 def test_the_state_is_not_retried_after_a_crash():
@@ -103,12 +107,15 @@ def test_the_state_is_not_retried_after_a_crash():
         raise Dead
 
     world, _ = run(prepare=crash)
-    assert (world.end, len(crashes), world.engine.all) == (("Failed", Dead.asl), 1, {})
+    assert world.end == ("Failed", Dead.asl)
+    assert len(crashes) == 1
+    assert world.engine.all == {}
 
 
 def test_no_step_runs_if_an_alarm_would_roll_the_deployment_back():
     world, calls = run(prepare=lambda world: world.aws.alarms.add(ALARM))
-    assert (world.end, calls) == (("Failed", "DeploymentRefused"), [])
+    assert world.end == ("Failed", "DeploymentRefused")
+    assert calls == []
     assert "--ignore-firing-alarms" in world.cause
     assert "Nothing was touched" in world.cause
 
@@ -120,14 +127,16 @@ def test_no_step_runs_during_another_deployment():
         world.hub.sleep(10)
 
     world, calls = run(prepare=deploy_by_hand)
-    assert (world.end, calls) == (("Failed", "DeploymentActive"), [])
+    assert world.end == ("Failed", "DeploymentActive")
+    assert calls == []
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("key", ["asServed", "ignoreAlarms"])
 def test_a_rollback_skips_the_steps(key):
     world, calls = run(request={"taskDefinition": "sample:11", key: True})
-    assert (world.end, calls) == (("Deployed", ""), [])
+    assert world.end == ("Deployed", "")
+    assert calls == []
 
 
 @pytest.mark.extended
@@ -137,7 +146,8 @@ def test_the_rollback_command_skips_the_steps():
     options = parser("rollback").parse_args(["rollback", "--to", "sample:11"])
     request = {key: value for key, value in _request(options, service, None).items() if value}
     world, calls = run(request=request)
-    assert (world.end, calls) == (("Deployed", ""), [])
+    assert world.end == ("Deployed", "")
+    assert calls == []
 
 
 def test_the_manual_shows_the_real_event():

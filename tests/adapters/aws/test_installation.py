@@ -28,7 +28,8 @@ def test_a_first_installation_says_what_its_functions_cannot_reach(answer, nodes
     payload = Mock(read=lambda: json.dumps(answer))
     lambdas = Mock(invoke=lambda **_: {"FunctionError": "Unhandled", "Payload": payload})
     why = why_unreached(lambdas, "observe", Mock(now=lambda: 0), 0, nodes=nodes)
-    assert (said in why, bool(why)) == (True, bool(said))
+    assert said in why
+    assert bool(why) == bool(said)
 
 
 def test_an_update_that_cannot_reach_dynamodb_names_the_free_endpoint():

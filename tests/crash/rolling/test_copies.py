@@ -133,7 +133,8 @@ def test_no_old_server_goes_for_one_that_has_no_room(shape):
     world = Rolling(shape)
     world.full = True
     world.ends(until=lambda: "has a full disk" in world.told)
-    assert ("has a full disk" in world.told, world.given_up) == (True, [])
+    assert "has a full disk" in world.told
+    assert world.given_up == []
 
 
 def test_a_static_member_without_a_vote_is_refused_by_name():

@@ -233,7 +233,8 @@ def test_no_unlock_is_advised_for_a_node_that_may_only_echo_and_has_no_volume(cl
     at.somebody_deploys()
     at.wait(300)
     said = " ".join(at.run(0, "status").split())
-    assert ("unlock only the node" in said, "quorumshift unlock" in said) == (True, False)
+    assert "unlock only the node" in said
+    assert "quorumshift unlock" not in said
     assert at.world.service.ended == []
 
 

@@ -81,7 +81,8 @@ def test_a_retirement_takes_a_bad_secret_to_one_node_and_ends_by_itself_once_it_
 ):
     at = cluster(shape, "secret@0+900#2 notice@0")
     until_told(at, "held")
-    assert (untouched(at), WHERE in at.message("held")) == (2, True)
+    assert untouched(at) == 2
+    assert WHERE in at.message("held")
     texts = [text.lower() for _, _, text in at.world.aws.messages]
     assert not any("rolled back" in text or "rolling back" in text for text in texts)
     for _ in range(10):
@@ -115,14 +116,16 @@ def test_a_downgrade_that_fails_gets_one_node(cluster, shape):
 def test_our_own_rollback_gives_up_no_second_node_for_tasks_that_fail(cluster):
     at = cluster("static,outside,anew", "secret@0+9000#2")
     deploys(at, "held")
-    assert (untouched(at), WHERE in at.message("held")) == (2, True)
+    assert untouched(at) == 2
+    assert WHERE in at.message("held")
 
 
 def test_the_watch_follows_a_rollback_and_advises_no_second_one(cluster):
     at = cluster("static,outside", "secret@0+9000#2")
     deploys(at, "a restarted voter has failed")
     status = at.json(0, "status")
-    assert (WHERE in status["next"], status["nextCommand"]) == (True, None)
+    assert WHERE in status["next"]
+    assert status["nextCommand"] is None
 
 
 # A change belongs to the cluster
@@ -165,7 +168,8 @@ def test_a_tool_may_wait_for_the_guard_after_each_service(cluster, monkeypatch):
     monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=run))
     for name in at.world.service.counts:
         at.run(0, f"wait {name}")
-    assert (at.revisions(), at.world.hub.now - at.world.began < 600) == (NEW, True)
+    assert at.revisions() == NEW
+    assert at.world.hub.now - at.world.began < 600
 
 
 def test_a_script_takes_a_bad_version_to_no_second_service_until_the_operator_resumes(cluster):
@@ -174,7 +178,8 @@ def test_a_script_takes_a_bad_version_to_no_second_service_until_the_operator_re
     for name, subject in (("node-1", "rolled back"), ("node-2", "held")):
         at.world.service.update(name, revision)
         until_told(at, subject)
-    assert (untouched(at), "was stopped in node-1" in at.message("held")) == (2, True)
+    assert untouched(at) == 2
+    assert "was stopped in node-1" in at.message("held")
     at.until_ended()
     at.world.service.bad.clear()
     at.run(0, "resume --yes")
@@ -202,7 +207,8 @@ def test_nor_one_that_is_held(cluster):
 def test_a_canary_that_has_failed_is_not_promoted(cluster):
     at = cluster("static,outside", "chain@0+900 bad:voter@0+720")
     deploys(at, "held")
-    assert (untouched(at), "was stopped in node-1" in at.message("held")) == (2, True)
+    assert untouched(at) == 2
+    assert "was stopped in node-1" in at.message("held")
     at.until_ended()
     at.run(3, "stop")
     assert at.revisions() == OLD
@@ -234,7 +240,8 @@ def test_a_node_that_is_left_behind_is_named_and_may_follow_later(cluster):
     deploys(at, "deployed in part")
     at.wait(2 * HOUR)
     assert "has not updated node-3" in at.message("deployed in part")
-    assert (untouched(at), "has not been deployed to node-3" in at.run(0, "status")) == (1, True)
+    assert untouched(at) == 1
+    assert "has not been deployed to node-3" in at.run(0, "status")
     at.world.service.update("node-3", at.world.new)
     until_told(at, "deployed")
     at.run(0, "rollback --yes")
@@ -324,7 +331,8 @@ def test_a_failed_snapshot_holds_every_node_and_is_tried_again(cluster):
     at = cluster("static,outside", "save@0+600")
     deploys(at, "waits for a snapshot")
     at.wait(500)
-    assert (untouched(at), "snapshot" in at.json(0, "status")["next"]) == (3, True)
+    assert untouched(at) == 3
+    assert "snapshot" in at.json(0, "status")["next"]
     until_told(at, "deployed")
     assert at.world.bucket.saved == [0]
 
@@ -426,7 +434,8 @@ def test_so_it_does_with_rollback(cluster, shape):
 def test_with_nothing_to_undo_it_stops_soon_and_says_where_to_look(cluster, shape):
     at = cluster(f"{shape},outside", "restart@0 secret@0+9000")
     assert deploys(at, "held") < 300
-    assert (untouched(at) >= 2, WHERE in at.json(0, "status")["next"]) == (True, True)
+    assert untouched(at) >= 2
+    assert WHERE in at.json(0, "status")["next"]
 
 
 def test_so_it_does_if_the_rollback_of_a_hold_fails(cluster):

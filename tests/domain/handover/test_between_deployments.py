@@ -102,7 +102,8 @@ def test_a_doubt_changes_nothing() -> None:
     seen = view({"a": "1", "b": "2", "c": "3"}, ("1", "a"), ("2", "b"), ("3", "x"))
     found = rest(seen, 60)
     assert found is not None
-    assert (found[0], "c reports member ID 3" in found[1]) == (PlanDecision.BLOCKED, True)
+    assert found[0] == PlanDecision.BLOCKED
+    assert "c reports member ID 3" in found[1]
 
 
 def test_an_alarm_is_reported() -> None:
@@ -113,7 +114,8 @@ def test_an_alarm_is_reported() -> None:
     )
     found = rest(replace(seen, nodes=tuple(nodes)), 60)
     assert found is not None
-    assert (found[0], "alarm NOSPACE" in found[1]) == (PlanDecision.BLOCKED, True)
+    assert found[0] == PlanDecision.BLOCKED
+    assert "alarm NOSPACE" in found[1]
 
 
 def test_a_task_that_ecs_will_start_is_no_problem() -> None:

@@ -292,7 +292,8 @@ def test_without_writes_votes_go_back_to_blue_and_not_to_green() -> None:
     )
     ringing = replace(seen, nodes=tuple(nodes))
     onward = plan(ringing, GREENS, ETCD, Policy())
-    assert (onward.decision, "alarm NOSPACE" in onward.reason) == (PlanDecision.BLOCKED, True)
+    assert onward.decision == PlanDecision.BLOCKED
+    assert "alarm NOSPACE" in onward.reason
     assert plan(ringing, BLUES, ETCD, Policy()).decision is PlanDecision.STEP
     assert fallback_goal(derive_facts(ringing, ETCD, Policy()), GREENS) == BLUES
 

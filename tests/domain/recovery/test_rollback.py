@@ -104,7 +104,8 @@ ALONE = replace(STOPPED, undone_by=None)
 )
 def test_a_look_at_a_rollback(changes: dict[str, Any], decision: str, says: str) -> None:
     meaning = assess_rollback(seen(**changes))
-    assert (meaning.decision.value, says in meaning.reason) == (decision, True), meaning
+    assert meaning.decision.value == decision, meaning
+    assert says in meaning.reason, meaning
 
 
 @pytest.mark.parametrize("waited", [15, 3600])

@@ -87,7 +87,9 @@ def test_one_service_for_each_node_is_named_or_noticed(file, which, said):
     account.add("staging")
     account.definitions["db-3"]["taskRoleArn"] = role = f"arn:aws:iam::{ACCOUNT}:role/third"
     code, printed = account.init(file, *which)
-    assert (code, printed.count("to do"), said in printed) == (0, bool(said), True)
+    assert code == 0
+    assert printed.count("to do") == bool(said)
+    assert said in printed
     drafted, checks = load(file), account.doctor(file)
     assert (drafted.service.name, drafted.ecs_services) == ("db", NODES)
     assert (len(drafted.adopt.private_subnets), drafted.adopt.other_roles) == (3, (role,))
@@ -179,7 +181,9 @@ def test_what_is_in_the_way_is_named_with_its_service(file, what):
     account.init(file, "main/db-1,db-2,db-3")
     change(account)
     ended, said = account.init(other, "main/db-1,db-2,db-3")
-    assert (ended, other.exists(), says in said) == (code, not code, True), said
+    assert ended == code, said
+    assert other.exists() == (not code), said
+    assert says in said, said
     found = failed(account.doctor(file))
     assert found.keys() == {check}
     assert words in found[check]
@@ -195,7 +199,9 @@ def test_what_is_in_the_way_is_named_with_its_service(file, what):
 )
 def test_the_services_must_be_of_one_cluster(file, which, says):
     code, said = RollingAccount(*NODES).init(file, which)
-    assert (code, says in said, file.exists()) == (2, True, False)
+    assert code == 2
+    assert says in said
+    assert not file.exists()
 
 
 def test_an_unknown_server_without_a_volume_is_a_warning_in_the_brief_report(file):
@@ -204,7 +210,8 @@ def test_an_unknown_server_without_a_volume_is_a_warning_in_the_brief_report(fil
     account.init(file, "main/db-1")
     file.write_text(file.read_text().replace('"etcd"', '"http"'))
     code, page, _ = run(account, file, "doctor")
-    assert (code, "SKIP disk (db-3): WARNING: there is no persistent volume" in page) == (0, True)
+    assert code == 0
+    assert "SKIP disk (db-3): WARNING: there is no persistent volume" in page
     assert "db-handover" not in page
 
 

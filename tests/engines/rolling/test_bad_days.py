@@ -109,7 +109,8 @@ def test_the_first_node_leads_for_five_minutes_while_the_old_ones_are_a_quorum(c
     assert at.world.cluster.leader == node(at, first).raft_id
     assert 2 * len(voters(at, ":11")) > len(at.world.cluster.voters())
     at.until_ended()
-    assert (at.revisions(), at.world.hub.now - began > 300) == (NEW, True)
+    assert at.revisions() == NEW
+    assert at.world.hub.now - began > 300
     assert [one.operation for one in at.world.calls.made].count("transfer") == 1
 
 
@@ -298,7 +299,8 @@ def test_a_file_that_forbids_the_rollback_gets_a_warning_every_hour(cluster):
     for _ in range(9):
         at.wait(3 * HOUR)
     warnings = [text for _, _, text in at.world.aws.messages if "will stop that voter" in text]
-    assert (len(warnings) in (3, 4), "12" in at.revisions()) == (True, True)
+    assert len(warnings) in (3, 4)
+    assert "12" in at.revisions()
 
 
 def delete(at, gone):

@@ -369,7 +369,8 @@ def test_the_report_has_the_steps_of_both_ways_and_keeps_each_name(cluster, shap
     old, new = ("node-2", "node-2") if shape == "static" else ("10.0.0.2", "10.1.0.1")
     assert any(re.fullmatch(f"release .*{old}", one) for one in steps[: turn["done"]])
     assert any(re.fullmatch(f"release .*{new}", one) for one in steps[turn["done"] :])
-    assert (story["nodeByNode"], "traffic" in last) == (True, False)
+    assert story["nodeByNode"] is True
+    assert "traffic" not in last
     assert not re.search(r"(?<!arn:)10\.0\.0\.", html)  # here a task's id is made of its address
     at.printed += "\n".join(frame.get("says", "") for frame in story["frames"])
 

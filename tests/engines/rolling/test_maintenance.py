@@ -131,7 +131,8 @@ def test_instances_that_drain_together_lose_their_nodes_in_turn(cluster, shape):
     *drained, stays = voters(at)
     at.world.deeds.do(Fault("drain", 0, 48 * HOUR, 2))
     until_replaced(at, drained)
-    assert (at.world.hub.now - at.world.began < HOUR / 2, len(executions(at))) == (True, 2)
+    assert at.world.hub.now - at.world.began < HOUR / 2
+    assert len(executions(at)) == 2
     assert stays in voters(at)
     assert "AWS is draining the instance that hosts" in at.message("deployed")
 
@@ -207,7 +208,8 @@ def test_a_hold_is_rolled_back_before_aws_stops_its_nodes_unless_that_is_forbidd
     old = voters(at, ":11")
     announce(at, 6 * HOUR)
     at.wait(HOUR)
-    assert (sorted(at.revisions()), {*old} <= {*voters(at)}) == (revisions, how == "hold")
+    assert sorted(at.revisions()) == revisions
+    assert ({*old} <= {*voters(at)}) == (how == "hold")
 
 
 def test_a_node_that_hangs_is_replaced_before_the_drained_ones(cluster):
@@ -288,4 +290,5 @@ def test_doctor_fails_a_deadline_that_the_cluster_cannot_meet(hours, rule, state
     voter = DueVoter("10.0.0.1", "task", "etcd", Due.RETIRING, now + hours * HOUR)
     account.streams["due"] = [json.dumps(to_json(DuePlan(now, (voter,), rule, "Why.")))]
     found = account.doctor(file)["deployment/due nodes"]
-    assert (found["state"], "AWS is retiring 10.0.0.1" in json.dumps(found)) == (state, True)
+    assert found["state"] == state
+    assert "AWS is retiring 10.0.0.1" in json.dumps(found)

@@ -49,10 +49,8 @@ def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port,
             "http://{}:{}/health".format(*endpoint(task.address, PORT))
         ) as answer:
             assert answer.status == 200
-    assert (each.surges, len({task.instance for task in roster.tasks})) == (
-        not port,
-        2 + bool(port),
-    )
+    assert each.surges == (not port)
+    assert len({task.instance for task in roster.tasks}) == 2 + bool(port)
     if port:  # no instance is free, so its task stays
         on.drain(on.stage.tasks()[0])
     assert sum(
@@ -86,7 +84,8 @@ def test_ports_with_which_no_node_could_be_replaced_are_named(shape, mode, ports
     container = {"name": settings.container, "portMappings": mappings}
     found = judge(settings, service, {"networkMode": mode, "containerDefinitions": [container]})
     text = "; ".join(f"{one.seen}: {one.fix}" for one in found if one.name == "host ports")
-    assert (said in text, bool(text)) == (True, bool(said))
+    assert said in text
+    assert bool(text) == bool(said)
 
 
 def placed(monkeypatch, key, places):

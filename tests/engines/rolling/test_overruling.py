@@ -78,7 +78,8 @@ def test_a_fix_gets_in_by_the_command_that_the_message_and_status_name(cluster):
 
 def test_all_nodes_may_restart_together(cluster):
     said = cluster.run(0, "unlock --all --for 20m --yes")
-    assert ("No deployment is pending" in said, "persistent volumes" in said) == (True, True)
+    assert "No deployment is pending" in said
+    assert "persistent volumes" in said
     cluster.wait(30)
     assert locked(cluster) == []
     cluster.somebody_deploys()
@@ -193,7 +194,8 @@ def test_one_rule_may_be_skipped_for_one_deployment(tmp_path):
         began = at.world.hub.now
         assert "could reach every node first" in at.run(0, "resume --skip baking --yes")
         at.until_ended()
-        assert (at.revisions(), at.world.hub.now - began < 200) == (NEW, True)
+        assert at.revisions() == NEW
+        assert at.world.hub.now - began < 200
         assert at.world.watcher.wrong.pop("unbaked")
 
 

@@ -100,7 +100,8 @@ class Team:
             text=True,
         )
         print(f"$ quorumshift {words[0]}\n{ran.stdout}", flush=True)
-        assert (ran.returncode, PASSWORD in ran.stdout) == (code, False)
+        assert ran.returncode == code
+        assert PASSWORD not in ran.stdout
         return ran.stdout
 
     def deploy(self, code, image):

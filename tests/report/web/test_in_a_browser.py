@@ -268,7 +268,8 @@ def test_an_approval_shows_the_time_left_and_links_only_to_http(page: Page, open
     told["frames"][0]["approval"] = asks
     opened(told, 10)
     assert text(page, "left").startswith("About 1:30 left")
-    assert (asks["testUrl"] in text(page, "trial"), page.locator("#trial a").count()) == (True, 0)
+    assert asks["testUrl"] in text(page, "trial")
+    assert page.locator("#trial a").count() == 0
     page.get_by_label("Timeline position").press("End")
     assert text(page, "approval") == ""
 
@@ -441,7 +442,8 @@ def test_a_rolling_deployment_shows_its_steps_and_no_traffic(page: Page, tmp_pat
     assert "rolled back: the deployment was rejected" in text(page, "path")
     assert text(page, "nodes").count("sample:11, old") == 3
     rows = lanes(page)
-    assert ("leader" in rows["node-1"], "leader" in rows["node-2"]) == (True, True), rows
+    assert "leader" in rows["node-1"], rows
+    assert "leader" in rows["node-2"], rows
     assert page.locator("#lanes .l-new").count()
     shown = APPROVALS.sub("", page.locator("body").inner_text())
     assert OF_BLUE_GREEN.findall(shown) == []

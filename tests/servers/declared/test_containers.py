@@ -44,7 +44,8 @@ def new(*healthy):
 @pytest.mark.parametrize("healthy", [True, False])
 def test_a_task_from_before_the_containers_is_as_healthy_as_ecs_says(healthy):
     found = reports(old(healthy=healthy), new())
-    assert (bool(found["old"].complaint), bool(found["new"].complaint)) == (not healthy, True)
+    assert bool(found["old"].complaint) == (not healthy)
+    assert found["new"].complaint
 
 
 def test_a_task_from_before_the_containers_is_spared_on_the_word_of_those_that_have_them():
@@ -80,7 +81,8 @@ def test_doctor_is_content_with_the_containers_that_it_prints(file, image, port)
     for definition in account.definitions.values():
         definition["containerDefinitions"] += containers
     checks = account.doctor(file)
-    assert (failed(checks), "deployment/containers" in checks) == ({}, False)
+    assert failed(checks) == {}
+    assert "deployment/containers" not in checks
 
 
 def test_no_plain_secret_is_printed(file):
@@ -92,10 +94,8 @@ def test_no_plain_secret_is_printed(file):
         )
     account.init(file, ALL)
     _, page = printed(account, file)
-    assert ("hunter2" in page, "password to each container as REDISCLI_AUTH" in page) == (
-        False,
-        True,
-    )
+    assert "hunter2" not in page
+    assert "password to each container as REDISCLI_AUTH" in page
 
 
 def test_on_a_bridge_a_container_gets_a_link_and_memory_of_its_own(file):
@@ -140,7 +140,8 @@ def test_a_ping_is_not_drafted_as_ready_and_fails_doctor_in_an_older_file(file):
     assert "only checks that the process is running" in account.init(file, "main/db")[1]
     assert load(file).raft.options.ready_container == "ready"
     page = printed(account, file)[1]
-    assert ("Replace YOUR_COMMAND" in page, "raft check" in page) == (True, False)
+    assert "Replace YOUR_COMMAND" in page
+    assert "raft check" not in page
     file.write_text(file.read_text().replace('container = "ready"', 'container = "app"'))
     assert (
         "only checks that the process is running"

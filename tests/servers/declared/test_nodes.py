@@ -120,7 +120,8 @@ def client(node, credentials=NodeCredentials, **keys):
 )
 def test_a_node_is_ready_only_by_the_declared_answer(node, ready, complaint):
     said = client(node, ready=ready).observe([node.address]).reports[node.address].complaint
-    assert (bool(said), complaint in said) == (bool(complaint), True), said
+    assert bool(said) == bool(complaint), said
+    assert complaint in said, said
 
 
 @pytest.mark.parametrize(("spare", "needed"), [("/ready", False), ("/busy", True), ("/x", True)])
@@ -134,7 +135,8 @@ def test_a_node_that_does_not_answer_is_a_member_without_a_report(node):
     view = nodes.observe([node.address, silent])
     assert (len(view.members), [*view.reports]) == (2, [node.address])
     alone = nodes.observe([silent])
-    assert (alone.membership, "cannot connect" in alone.unknown[0]) == (Membership.UNKNOWN, True)
+    assert alone.membership == Membership.UNKNOWN
+    assert "cannot connect" in alone.unknown[0]
 
 
 def test_container_health_needs_no_request_and_no_secret(node):
@@ -294,7 +296,9 @@ def test_raft_check_shows_each_request_and_names_each_mistake(
     node, tmp_path, capsys, table, code, said
 ):
     ended, printed = check(node, tmp_path, capsys, table)
-    assert (ended, said in printed, "WARNING" in printed) == (code, True, False), printed
+    assert ended == code, printed
+    assert said in printed, printed
+    assert "WARNING" not in printed, printed
 
 
 def test_a_ready_that_passes_for_any_path_gets_a_warning(node, tmp_path, capsys):
@@ -311,7 +315,8 @@ def test_raft_check_drains_only_with_change(node, tmp_path, capsys, more, sent):
 
 def test_raft_check_warns_of_a_container_beside_the_questions_that_it_tried(node, tmp_path, capsys):
     code, said = check(node, tmp_path, capsys, 'ready = "/ready"\nspare_container = "spare"')
-    assert (code, "WARNING: not tested" in said) == (0, True)
+    assert code == 0
+    assert "WARNING: not tested" in said
 
 
 @pytest.mark.parametrize(
@@ -334,7 +339,9 @@ def test_patroni_spares_no_node_in_a_pause_or_while_a_candidate_lags(
     preset = tomllib.loads(presets.text("patroni", "db"))["raft"]["declared"]
     nodes = client(node, id=preset["id"], spare="\n".join(preset["spare"]))
     said = nodes.ask("spare", node.address)
-    assert (said.yes, said.usable, reason in said.text) == (not reason, True, True)
+    assert said.yes == (not reason)
+    assert said.usable is True
+    assert reason in said.text
 
 
 def test_a_node_that_may_need_a_handover_is_kept_if_the_leader_check_gets_no_response(node):

@@ -91,7 +91,8 @@ def test_raft_check_finds_a_second_typesense_leader(
     file.write_text(presets.whole_file("typesense", "db"))
     nodes = ("127.0.0.1:8108", "127.0.0.2:8108")
     code = main(["raft", "check", "--dialect", "declared", "--api", str(file), *nodes])
-    assert (code != 0, "its own cluster" in capsys.readouterr().out) == (is_split, is_split)
+    assert (code != 0) == is_split
+    assert ("its own cluster" in capsys.readouterr().out) == is_split
 
 
 @pytest.mark.parametrize(
@@ -170,7 +171,8 @@ def test_doctor_prints_a_replacement_for_an_outdated_spare_container(image, scri
     for definition in account.definitions.values():
         definition["containerDefinitions"] += [ready, outdated, *others]
     containers, page = printed(account, file)
-    assert (containers, "spare container is outdated" in page) == ([spare], True)
+    assert containers == [spare]
+    assert "spare container is outdated" in page
 
 
 def spare_check(image, file):

@@ -48,7 +48,8 @@ def test_a_preset_loads_and_says_whether_it_has_run(name, file, capsys):
 def test_the_image_selects_the_preset(file):
     account = running("docker.io/opensearchproject/opensearch:3.5.0", 9200)
     code, said = account.init(file, ALL)
-    assert (code, "to do" in said) == (0, False)
+    assert code == 0
+    assert "to do" not in said
     assert (load(file).raft.options.server, load(file).service.port) == ("opensearch", 9200)
     assert failed(account.doctor(file)) == {}
 
@@ -132,7 +133,9 @@ def test_one_service_may_have_any_size_and_one_task_more_at_most(file, count, le
 
 def test_more_than_thirty_nodes_are_refused_by_name(file):
     code, said = one_service(31, "rqlite/rqlite:8.30.0").init(file, "main/db")
-    assert (code, "db: found 31 nodes" in said, file.exists()) == (2, True, False)
+    assert code == 2
+    assert "db: found 31 nodes" in said
+    assert not file.exists()
 
 
 @pytest.mark.parametrize("volume", [True, False])
@@ -143,7 +146,8 @@ def test_opensearch_moves_its_shards_away_if_no_volume_keeps_them(file, volume):
         account.app_of("db")["mountPoints"] = [{"sourceVolume": "data", "containerPath": "/data"}]
     account.init(file, "main/db")
     table = load(file).raft.options
-    assert (table.empty_disk, "exclude._id" in table.drain) == (not volume, not volume)
+    assert table.empty_disk == (not volume)
+    assert ("exclude._id" in table.drain) == (not volume)
 
 
 @pytest.mark.parametrize("name", presets.names())

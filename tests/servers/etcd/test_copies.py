@@ -98,7 +98,8 @@ def test_a_member_that_does_not_answer_is_never_taken_to_agree(etcd, monkeypatch
     gone = followers(etcd)[0]
     etcd.crash(gone)
     found = etcd.control.compare(etcd.voters)
-    assert (found.agreement, gone in found.sentence) == (Agreement.UNKNOWN, True)
+    assert found.agreement == Agreement.UNKNOWN
+    assert gone in found.sentence
 
 
 def test_an_alarm_names_its_member(etcd):

@@ -29,9 +29,11 @@ def test_a_real_etcd_passes_the_trial(tmp_path):
         assert probe.get(url + GRPC_TRIAL_METHOD).text.endswith("Health/Check: OK")
         assert probe.load(f"{url}/etcdserverpb.Maintenance/Status", 20, 1).failed == ()
         refused = probe.get(f"{url}/etcdserverpb.KV/Range")
-        assert (refused.ok, "key is not provided" in refused.text) == (False, True)
+        assert refused.ok is False
+        assert "key is not provided" in refused.text
         unknown = probe.get(url + GRPC_HEALTH_METHOD)
-        assert (unknown.ok, "UNIMPLEMENTED" in unknown.text) == (False, True)
+        assert unknown.ok is False
+        assert "UNIMPLEMENTED" in unknown.text
         of_a_task = GrpcProbe("https://listener.example:9090", timeout=30).get(f"{url}/version")
         assert of_a_task.text == f"GET {url}/version: 200"
 

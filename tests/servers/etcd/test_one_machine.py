@@ -83,17 +83,17 @@ def test_one_address_with_three_ports(laptop, capsys, monkeypatch):
 
     for more in ((), ("--grpc",)):
         code, page = check(*more)
-        assert (code, f"127.0.0.1:{laptop.clients[2]}" in page) == (0, True), page
+        assert code == 0, page
+        assert f"127.0.0.1:{laptop.clients[2]}" in page, page
     code, page = check("--change", named=2)
-    assert (code, "members that you didn't pass" in page, "transferred to" in page) == (
-        4,
-        True,
-        False,
-    ), page
+    assert code == 4, page
+    assert "members that you didn't pass" in page, page
+    assert "transferred to" not in page, page
 
     spare = ("--change", "--patience", "45", "--spare", laptop.urls[3], "--peer-port")
     code, page = check(*spare, str(laptop.peers[1]))
-    assert (code, f"used by member 127.0.0.1:{laptop.clients[1]}" in page) == (2, True), page
+    assert code == 2, page
+    assert f"used by member 127.0.0.1:{laptop.clients[1]}" in page, page
 
     promote = EtcdRaft.promote
 
@@ -106,6 +106,7 @@ def test_one_address_with_three_ports(laptop, capsys, monkeypatch):
     monkeypatch.setattr(EtcdRaft, "promote", start_and_promote)
     before = laptop.view().members
     code, page = check(*spare, str(laptop.peers[3]))
-    assert (code, " 0 SKIP" in page) == (0, True), page
+    assert code == 0, page
+    assert " 0 SKIP" in page, page
     assert f"127.0.0.1:{laptop.clients[3]} is a voter" in page
     assert laptop.view().members == before

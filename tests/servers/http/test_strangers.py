@@ -93,7 +93,8 @@ def test_a_node_that_waits_has_no_cluster_yet(start: Start) -> None:
     waits = {**status(4, "1"), "members": [], "leader": None, "term": 0}
     del waits["cluster"]
     view, where = confirmed(start, waits)
-    assert (view.membership, where[3] in view.reports) == (Membership.CONFIRMED, False)
+    assert view.membership == Membership.CONFIRMED
+    assert where[3] not in view.reports
 
 
 @pytest.mark.parametrize(
@@ -110,7 +111,8 @@ def test_a_node_that_waits_has_no_cluster_yet(start: Start) -> None:
 )
 def test_nonsense_of_one_node_costs_its_answer_alone(start: Start, said: Any) -> None:
     view, where = confirmed(start, said)
-    assert (view.membership, where[3] in view.reports) == (Membership.CONFIRMED, False)
+    assert view.membership == Membership.CONFIRMED
+    assert where[3] not in view.reports
 
 
 def test_who_does_not_know_us_says_so_without_json(start: Start) -> None:
@@ -181,4 +183,5 @@ def test_a_replica_is_a_learner_with_a_label(start: Start, role: str) -> None:
     told = status(1, "12")
     told["members"][-1]["role"] = role
     last = HttpRaft(PORT, timeout=PATIENCE).observe([start(1, told)]).members[-1]
-    assert (last.role, last.replica) == ("learner", role == "replica")
+    assert last.role == "learner"
+    assert last.replica == (role == "replica")

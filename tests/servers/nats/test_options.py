@@ -106,7 +106,9 @@ def test_a_server_is_replaced_under_the_options_that_work(start, secured):
     bench.remove(bench.voters[1])
     bench.wait_whole()
     found = bench.control.compare(bench.running())
-    assert (found.agreement, found.subjects, new in found.members) == (Agreement.AGREE, 2, True)
+    assert found.agreement == Agreement.AGREE
+    assert found.subjects == 2
+    assert new in found.members
     if secured:
         plain = NatsClient(PORT, Access(lambda: bench.credentials("guard")), 0.3)
         assert "handshake_first" in NatsRaft(plain, 250, managed=True).why_unreachable(new)

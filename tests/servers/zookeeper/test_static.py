@@ -54,11 +54,9 @@ def test_a_node_without_the_list_is_another_cluster_and_with_it_rejoins_on_an_em
         bench.start(node)
         until(bench, alone, lambda: node in bench.control.observe(bench.voters).other_cluster)
         view = bench.control.observe(bench.voters)
-        assert (ids(view), leader(view), node in view.reports) == (
-            ids(before),
-            leader(before),
-            False,
-        )
+        assert ids(view) == ids(before)
+        assert leader(view) == leader(before)
+        assert node not in view.reports
 
     bench.crash(node)
     bench.configure(node, myid, bench.lines)
