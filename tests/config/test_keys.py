@@ -65,7 +65,7 @@ def toys(monkeypatch):
     monkeypatch.setitem(registry.ENGINES, "toy", "toy")
 
 
-def test_their_tables_and_defaults_reach_the_functions(write):
+def test_the_tables_and_defaults_of_a_new_server_kind_and_engine_reach_the_functions(write):
     resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
     settings = Settings.read(Settings.of(checked(load(write(TOYS))), **resources).environment())
     assert settings.raft_options == Groups("large", weights={"b": 2})
@@ -75,7 +75,7 @@ def test_their_tables_and_defaults_reach_the_functions(write):
     assert load(write(TOYS), {"raft.port": 7, "raft.tls": "verify-full"}).raft.port == 7
 
 
-def test_their_tables_are_in_the_reference_page():
+def test_the_tables_of_a_new_server_kind_and_engine_are_in_the_reference_page():
     page = reference.configuration()
     assert '- `size` (default `"small"`; small, medium or large): How big they are.' in page
     assert page.index("## `[deployment]`") < page.index("## `[deployment.toy]`")
@@ -99,7 +99,7 @@ def test_their_tables_are_in_the_reference_page():
         ({"deployment.engine": "ecs"}, 'deployment.toy requires deployment.engine = "toy"'),
     ],
 )
-def test_their_rules_hold_and_the_keys_of_others_are_refused(write, keys, error):
+def test_a_new_server_kind_and_engine_validate_their_keys_and_reject_other_keys(write, keys, error):
     assert error in refusal(write(TOYS), keys)
 
 

@@ -117,6 +117,6 @@ def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
 @pytest.mark.parametrize(
     ("stored", "is_old", "lacks"), [("", False, ""), ("full", False, "ours"), ("", True, "ours")]
 )
-def test_nor_a_snapshot_that_was_skipped(stored, is_old, lacks):
+def test_an_unsaved_record_does_not_wait_again_for_a_skipped_snapshot(stored, is_old, lacks):
     cache = Cache(record(lacks_snapshot="ours", snapshot_is_old=is_old), Identity(), unsaved=True)
     assert cache.over(State(record(lacks_snapshot=stored))).record.lacks_snapshot == lacks

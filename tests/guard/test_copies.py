@@ -141,5 +141,5 @@ def test_a_copy_that_is_known_to_be_wrong_must_not_lead(step, result, keys, foll
     assert after(step, result, due="", **keys) == follows
 
 
-def test_also_if_it_is_the_one_that_goes_next():
+def test_a_leader_with_a_wrong_copy_gives_up_leadership_even_if_it_is_replaced_next():
     assert after("admit n3", odd("n0"), due="n0") == "transfer n1"

@@ -103,7 +103,7 @@ def test_each_node_is_a_stage(text, known, memory, stages):
     assert " ".join(f"{one.name}:{one.status}" for one in found) == stages
 
 
-def test_and_the_rule_that_holds_the_first_node():
+def test_a_poll_reports_the_rule_that_blocks_the_first_node():
     found = decided(ONE, memory={"left": 9}, n2=DOWN).poll
     assert (found.rule, found.memory.left) == (Rule.ONE_AT_A_TIME, 2)
     found = decided(ONE, n0={"foreign_until": LATER}, n1={"foreign_until": LATER}).poll
@@ -121,7 +121,7 @@ def test_nothing_is_released_before_the_cluster_has_been_steady():
     assert step(decided(BACK, turned(), memory={"steady_since": 991.0})) is Rule.STABILISING
 
 
-def test_nor_before_ecs_shows_the_deployment():
+def test_no_node_is_released_before_ecs_shows_the_deployment():
     known = three(began=990.0)
     found = decided("good0 > new1 | good0 > new1 | good0", known, memory={"targets": {}})
     assert (step(found), found.poll.memory.targets) == (
@@ -146,7 +146,7 @@ def test_the_first_one_bakes_which_counts_against_no_nodes_time():
     assert decided(ONE).poll.memory.progress_at == 900.0
 
 
-def test_meanwhile_a_second_one_does_not_take_the_quorum_from_the_old_version():
+def test_a_second_new_node_does_not_take_the_quorum_from_the_old_version_during_the_bake():
     def next_step(known, **more):
         text, limits = "good0 good0 new1 new1 > new1", replace(BAKES, managed=True)
         return step(decided(text, known, limits, desired=5, n3=OUTSIDE, **more))
@@ -405,7 +405,7 @@ def test_it_ends_when_every_node_is_new_and_whole():
     assert ending(decided(ALL, n2=DOWN)) == ending(decided(ALL, memory={"checked": ()})) == GOES_ON
 
 
-def test_and_ecs_has_stopped_the_last_old_task():
+def test_a_deployment_does_not_end_until_ecs_has_stopped_the_last_old_task():
     found = decided("new1 new1 new1 good0 > new1", limits=MANAGED, n3=OUTSIDE)
     assert (ending(found), found.poll.memory.progress_at) == (GOES_ON, 900.0)
     listed = observation("new1 new1 new1 good0 > new1").services
@@ -422,7 +422,7 @@ def test_and_ecs_has_stopped_the_last_old_task():
         (compared(ALL, Agreement.DIFFER, "n2"), Rule.COPIES_DIFFER),
     ],
 )
-def test_and_the_copies_agree(memory, rule):
+def test_a_deployment_does_not_end_until_the_copies_of_the_data_agree(memory, rule):
     found = decided(ALL, three(final=True), COMPARES, memory=memory)
     assert ending(found) == GOES_ON
     assert found.poll.rule == rule
@@ -450,7 +450,7 @@ def test_somebody_else_may_have_ended_it(known, seen, phase, error):
     assert found.state == State.of(known)
 
 
-def test_or_ecs_has_got_another_deployment():
+def test_a_deployment_is_superseded_when_ecs_gets_another_one():
     found = decided("good0 > fix2 | good0 > new1 | new1")
     assert ending(found) == (Status.SUPERSEDED, Phase.SUPERSEDED, DeploymentDecision.FAILED)
 
@@ -548,7 +548,7 @@ def test_while_nodes_are_unlocked_it_releases_only_those():
     assert unlocked(ALL, None, "s2", n2=UNLOCKED).poll.phase is Phase.DEPLOYED
 
 
-def test_and_passes_no_verdict():
+def test_the_new_version_is_not_judged_while_nodes_are_unlocked():
     memory = {"troubles": {FIRST: Trouble(99.0)}, "elections": (1.0,), "progress_at": 0.0}
     found = unlocked(ONE, memory=memory, seen={"alarms": (Alarm("5xx", firing=True),)}).poll
     assert (found.meaning, found.memory.troubles, found.memory.elections) == (WAIT, {}, ())
@@ -567,7 +567,7 @@ def test_an_outage_counts_against_no_nodes_time():
     assert (memory(970.0), memory(971.0)) == ((None, 1000.0), (None, 900.0))
 
 
-def test_nor_does_a_time_in_which_no_function_ran():
+def test_time_in_which_no_function_ran_does_not_count_toward_a_nodes_timeout():
     found = [decided(BEGUN, poll={"at": at}).poll.memory.progress_at for at in (941.0, 940.0)]
     assert found == [900.0, 960.0]
 
@@ -595,7 +595,7 @@ def test_a_rule_that_is_skipped_holds_no_node(rule, keys):
     assert found.poll.deployment.stages[0].status == "done"
 
 
-def test_and_hides_no_later_one():
+def test_skipping_a_rule_does_not_skip_the_rules_after_it():
     known = three(skips=(Rule.STABILISING, Rule.BAKING), paused="kim")
     assert step(decided(ONE, known, BAKES, memory={"steady_since": 999.0})) is Rule.PAUSED
 

@@ -192,7 +192,7 @@ def test_a_new_nodes_no_counts_not_while_another_is_away(keys, counts):
     assert ("missed" in test_verdict.of_version(**CLUSTER | keys)) is counts
 
 
-def test_and_its_earlier_troubles_are_forgotten_unless_it_is_silent():
+def test_a_new_nodes_failures_are_forgotten_while_another_node_is_away_unless_it_is_unresponsive():
     before = {"troubles": {test_verdict.NEW: Trouble(5.0, 1, 999.0)}}
     assert test_verdict.of_version(before, n1=STARTS, n2=NO, **CLUSTER) == {"troubles": {}}
     assert "troubles" not in test_verdict.of_version(before, n1=STARTS, n2=DOWN, **CLUSTER)
@@ -334,7 +334,9 @@ def test_a_no_of_spare_takes_no_nodes_time_and_is_held_at_the_deadline(known, ke
         ("new1 | new1 | new1", three(began=100.0), {}, False),
     ],
 )
-def test_then_the_operator_judges_whether_a_new_node_is_the_cause(text, known, keys, stop):
+def test_a_failing_spare_check_lets_the_operator_judge_whether_a_new_node_is_the_cause(
+    text, known, keys, stop
+):
     seen = observation(text, known, **{"n0": NEEDED, "n1": NEEDED, **CLUSTER} | keys)
     said = next_step(seen, STATIC)
     assert "run `quorumshift stop` if a new node" in said if stop else not said

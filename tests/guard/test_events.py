@@ -96,7 +96,7 @@ def test_it_remembers_what_its_targets_have_pulled(last, text, tried):
     assert after(last, Unwatched(), text).tried.get("s0") == tried
 
 
-def test_also_behind_a_service_that_is_no_target_and_of_one_that_comes_late():
+def test_a_record_remembers_pulled_images_after_an_untargeted_service_and_for_a_late_target():
     assert after(two("- new1"), Unwatched(), f"good0 | {MIXED}").tried == each(version, "- new1")
     assert after(two(), OBSERVED, f"{MIXED} | {MIXED}").tried == each(version, "new1 new1")
     assert after(two("new1"), OBSERVED, f"{MIXED} | {MIXED}").tried == each(version, "new1 new1")
@@ -118,7 +118,7 @@ def test_also_behind_a_service_that_is_no_target_and_of_one_that_comes_late():
         (record("copy1", irreversible=True), "copy1", {"static": True}, False, ""),
     ],
 )
-def test_and_whether_that_goes_one_way(last, text, keys, final, converted):
+def test_a_record_remembers_whether_its_upgrade_is_irreversible(last, text, keys, final, converted):
     found = after(last, Unwatched(), text, **keys)
     assert (found.mark.irreversible, found.converted) == (final, converted)
 
@@ -226,7 +226,7 @@ def test_only_another_version_supersedes_a_rollback(last, text, supersedes):
     assert after(last, OBSERVED, text).status is (SUPERSEDED if supersedes else ROLLING_BACK)
 
 
-def test_or_whoever_asks_for_the_tag_of_our_pinned_revision():
+def test_deploying_the_tag_of_the_pinned_revision_supersedes_a_rollback():
     assert after(turned(), OBSERVED, "pin2 > pin3", pins="pin2").message == "ecs-svc-pin3"
 
 
@@ -354,7 +354,7 @@ def test_a_hold_marks_the_unfinished_deployments_as_bad(last, text, frozen, bad)
     assert not after(record(foreign=True), CRASHED, MIXED).frozen
 
 
-def test_they_are_in_order_so_that_equal_holds_are_stored_alike():
+def test_bad_deployments_are_sorted_so_that_equal_holds_are_stored_identically():
     names = [f"new{n}" for n in range(1, 10)]
     text = " | ".join(f"good0 > {one}" for one in names)
     assert after(record(), Stuck("r-1", "why"), text).bad == tuple(names)

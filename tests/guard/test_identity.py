@@ -71,14 +71,14 @@ def test_another_cluster_is_unsupported(known, keys, why):
     assert bool(found) == bool(why)
 
 
-def test_so_are_static_twins_and_that_is_said_first():
+def test_two_static_tasks_with_one_member_id_are_reported_first_as_unsupported():
     odd = {"cluster": {"unsupported": ("It is odd.",)}}
     found = why_not(STRANGERS, "good0 new1 > new1 | good0", static=True, desired=1, **odd)
     assert found.startswith("ECS started a second task with the same member ID in s0")
     assert found.endswith("maximumPercent 100. It is odd.")
 
 
-def test_and_a_static_member_that_never_votes():
+def test_a_static_member_that_never_votes_is_unsupported():
     observer = {**LEARNS, **says(learns=True)}
     assert "Remove service s2 from cluster.services" in why_not(static=True, n2=observer)
     for other in (LEARNS, LEARNS | DOWN, says(learns=True)):

@@ -107,7 +107,7 @@ def test_the_health_in_words():
     assert "ready" in health(STEADY, cluster=DECLARED["cluster"])
 
 
-def test_those_that_are_down_are_named_in_order():
+def test_the_health_text_lists_unresponsive_nodes_in_order():
     seen = observation(f"{STEADY} {STEADY}", n4=DOWN, n5=DOWN)
     turned = dict(reversed(seen.facts.health.complaints.items()))
     facts = replace(seen.facts, health=replace(seen.facts.health, complaints=turned))
@@ -555,7 +555,7 @@ def test_the_planner_gets_the_locks_as_given_so_it_changes_only_members(monkeypa
     assert (seen.nodes[2].locked_until, seen.desired, seen.wanted_voters) == (None, 5, 5)
 
 
-def test_and_only_to_a_service_that_lacks_one():
+def test_a_node_is_admitted_only_in_a_service_that_lacks_a_voter():
     assert step("good0 | good0 new1 > new1 | good0", n2=OUTSIDE, n3=OUTSIDE) == "admit n3"
 
 

@@ -76,13 +76,13 @@ def test_a_node_that_confirms_its_own_separate_cluster_does_not_hide_an_outage()
     assert down.mute == ("s1", "s2")
 
 
-def test_or_nobody_leads():
+def test_a_cluster_without_a_leader_is_an_outage():
     assert found(n0=ALONE, n1=ALONE) is None
     assert found(**STALLED) == Outage(("s0", "s1", "s2"), (), ("s0", "s1"), leaderless=True)
     assert found(n0=ALONE, n1=ALONE, n2=DOWN).mute == ("s2",)
 
 
-def test_or_two_declared_nodes_are_not_ready():
+def test_two_declared_nodes_that_are_not_ready_are_an_outage():
     five = " | ".join(["good0"] * 5)
     assert found(five, **TWO) is found(five, n1=DOWN, **DECLARED) is None
     assert found(**STALLED, **DECLARED) is None
@@ -139,7 +139,7 @@ def test_a_node_that_is_known_to_be_broken_is_released_for_a_fix(text, keys, nod
     assert released(text, **keys) == node
 
 
-def test_but_only_in_a_lasting_outage_that_is_not_the_versions_and_with_nobody_against_it():
+def test_a_broken_node_is_released_only_in_a_lasting_unrelated_outage_if_no_rule_forbids_it():
     assert released(memory={**LASTS, "down_since": 971.0}, **SAID) is None
     assert released(ONE, memory={"down_since": 900.0}, **STALLED) is None
     assert released(ONE, memory={"down_since": 900.0, "blameless": True}, **STALLED) == "n0"
@@ -183,7 +183,7 @@ def test_but_only_in_a_lasting_outage_that_is_not_the_versions_and_with_nobody_a
         ),
     ],
 )
-def test_one_that_still_answers_is_not_locked_again_before_ecs_can_stop_it(
+def test_a_released_node_that_still_responds_is_not_locked_again_before_ecs_can_stop_it(
     last, known, others, step
 ):
     keys = {**others, "n0": {**others.get("n0", {}), **UNLOCKED}}
@@ -396,7 +396,9 @@ def test_what_no_lock_keeps_out_is_late_unless_the_guard_may_only_be_blind(
         ("good0 good0:failed", {}, {"n1": {}, "n5": DEAD}, False),
     ],
 )
-def test_but_only_if_nothing_else_is_amiss(last, memory, keys, ends):
+def test_a_deployment_ends_despite_an_already_broken_node_only_if_nothing_else_is_wrong(
+    last, memory, keys, ends
+):
     text = f"new1 | good0 | good0 | good0 | {last}"
     known = record("new1", "good0 " * 5)
     memory = {"inherited": tuple(f"s{n}/good0/0" for n in range(1, 5)), **memory}

@@ -59,7 +59,7 @@ def test_the_third_try_is_marked_unless_the_operator_asks(to, tries, automatic, 
     assert (after.record.repeats, bool(after.rejected)) == (repeats, automatic)
 
 
-def test_and_then_it_is_held_before_its_first_node():
+def test_the_third_attempt_at_a_version_is_held_before_its_first_node():
     found = decided(BEGUN, three(repeats=2))
     assert (found.poll.meaning.error, found.move.step) == ("DeploymentHeld", None)
 

@@ -52,7 +52,7 @@ def test_a_deployment_needs_an_execution_unless_it_is_done_and_good(text, change
     assert state("good0 good0").changed(services(text)) == each(target, changed)
 
 
-def test_so_does_the_rollback_of_a_hold_that_ecs_has_ended_at_once():
+def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_at_once():
     last = record("new1 -", status=Status.SUPERSEDED, held_at=("new1", "good0"))
 
     def changed(last, text="good2 | good0"):
@@ -99,7 +99,9 @@ def test_in_the_first_half_minute_of_a_rollback_it_may_be_our_own(status, later,
 
 
 @pytest.mark.parametrize(("later", "ours"), [(29, "pin1"), (30, "pin2")])
-def test_one_that_follows_ours_so_soon_does_not_take_its_place(later, ours):
+def test_a_deployment_that_closely_follows_the_guards_pinned_one_does_not_replace_the_pin(
+    later, ours
+):
     pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
     known = replace(state(record=record(back="pin2")), pins=pins)
     assert known.with_good_versions(services("pin2")).pins["s0"].id == ours

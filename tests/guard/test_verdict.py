@@ -126,7 +126,7 @@ def test_our_own_transfer_is_no_election(kind, at, explains):
     assert ("elections" in of_cluster(poll(steps=steps), leader="n1", term=8)) is not explains
 
 
-def test_nor_is_the_successor_of_a_leader_that_is_lost():
+def test_replacing_a_lost_leader_does_not_count_as_an_election():
     assert "elections" not in of_cluster(poll(), leader="n1", term=8, n0=DOWN)
 
 
@@ -136,7 +136,7 @@ def test_it_remembers_since_when_the_cluster_is_unsupported():
     assert of_cluster(poll({"unsupported_since": 950.0})) == {"unsupported_since": None}
 
 
-def test_and_what_only_one_member_had_when_it_last_answered():
+def test_a_poll_remembers_the_data_that_only_one_member_had_when_it_last_responded():
     last = poll({"sole_copies": {"id-n1": ("orders",), "id-n2": ("jobs",), "id-n9": ("old",)}})
     found = of_cluster(last, n0=says(sole_copies=("mails",)), n2=DOWN)
     assert found["sole_copies"] == {"id-n0": ("mails",), "id-n2": ("jobs",)}
@@ -211,7 +211,7 @@ def test_the_clusters_alarms_from_before_the_new_version_do_not_count(memory, ke
     assert found.get("earlier_alarms", memory["earlier_alarms"]) == earlier
 
 
-def test_nor_do_the_elections():
+def test_elections_from_before_the_new_version_do_not_count_against_it():
     before = {"elections": (990.0,), "voted": {}}
     assert (of_version(before, n2=OUTSIDE), of_version(before)) == ({"elections": ()}, {})
     seen = observation("good0 new1 new1 > new1", n2=OUTSIDE)
@@ -392,7 +392,7 @@ def test_a_short_lock_is_remembered_until_it_is_renewed(before, minutes, since):
     assert verdict.remember_cluster(poll({"short_since": before}), seen).short_since == since
 
 
-def test_they_are_named_in_order():
+def test_nodes_with_expiring_locks_are_listed_in_order():
     seen = observation(MIXED, n0=short_lock(1), n1=short_lock(1))
     turned = replace(seen.facts.observation, nodes=seen.facts.observation.nodes[::-1])
     seen = replace(seen, facts=replace(seen.facts, observation=turned))

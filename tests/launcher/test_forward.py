@@ -109,7 +109,7 @@ def test_without_the_history_it_is_not_repeated(fleet):
     assert get(next(iter(fleet.tasks)), "compacted") is None
 
 
-def test_nor_without_a_later_term(fleet):
+def test_an_unanswered_put_is_not_repeated_without_a_later_term(fleet):
     assert forwarded(fleet, "same-term", applied=False, term=1000) == 503
 
 

@@ -130,7 +130,9 @@ def test_a_handover_that_is_stopped_is_resumed_and_ends_well(
     assert "quorumshift has resumed it" in told.data["message"]
 
 
-def test_one_that_is_stopped_twice_stays_stopped(world: World, handover: str, hold: Path) -> None:
+def test_a_handover_that_is_stopped_twice_stays_stopped(
+    world: World, handover: str, hold: Path
+) -> None:
     execution = start(world, handover)
     stop_and_see_it_resumed(world, execution)
     client = world.client("stepfunctions")

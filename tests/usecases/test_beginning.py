@@ -79,6 +79,6 @@ def test_an_earlier_deployment_that_still_moves_votes_refuses(others: tuple[str,
             assert world.seconds == 1000
 
 
-def test_so_does_one_that_begins_during_the_wait() -> None:
+def test_a_handover_that_starts_during_the_wait_blocks_a_new_deployment() -> None:
     with pytest.raises(DeploymentActive, match="handover-d-2"):
         wait(Moving([("reconcile-1",), ("reconcile-1",), ("handover-d-2",)]))

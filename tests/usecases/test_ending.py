@@ -155,7 +155,7 @@ def test_after_a_deployment_every_vote_is_locked_and_nothing_else() -> None:
 
 
 @pytest.mark.parametrize("deployment", [None, DEPLOYMENT])
-def test_they_are_kept_while_nobody_tells_who_votes(deployment: str | None) -> None:
+def test_locks_are_kept_while_no_node_returns_the_member_list(deployment: str | None) -> None:
     """They may protect votes of tasks that do not serve."""
     service = Stopped()
     service.rollout = replace(service.rollout, progress=Progress.STOPPED, undone_by=UNDO)
@@ -166,7 +166,7 @@ def test_they_are_kept_while_nobody_tells_who_votes(deployment: str | None) -> N
     assert service.locked == {"b1"}
 
 
-def test_but_not_while_a_deployment_runs() -> None:
+def test_locks_are_not_released_while_a_deployment_runs() -> None:
     service = Stopped(runs="d-9")
     service.lock(["arn:b1"], 120)
     assert ending_of(service).give_back_locks(None) == ""

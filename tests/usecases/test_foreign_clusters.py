@@ -56,7 +56,7 @@ def test_too_few_others_are_waited_for_and_then_it_turns_back() -> None:
     assert late.rollback_reason.endswith(said)
 
 
-def test_so_it_does_if_every_green_node_founded_a_cluster() -> None:
+def test_the_handover_turns_back_if_every_green_node_formed_its_own_cluster() -> None:
     founders = ("g1", "g2", "g3")
     seen = with_founders(cluster(green=founders), *founders)
     late = after(POLICY.settle_deadline_seconds + 1.0, seen)
@@ -64,7 +64,7 @@ def test_so_it_does_if_every_green_node_founded_a_cluster() -> None:
     assert "No task can become a voter: g1 formed a separate cluster, " in late.rollback_reason
 
 
-def test_so_it_does_if_green_has_no_task() -> None:
+def test_the_handover_turns_back_if_green_has_no_task() -> None:
     late = after(POLICY.settle_deadline_seconds + 1.0, cluster())
     assert late.goal is Colour.BLUE
     assert "Waiting for ECS to start the tasks" in late.rollback_reason

@@ -139,7 +139,7 @@ def test_no_vote_or_lock_is_given_up_if_another_voter_fell_silent(
     assert act(service, step, look, DEPLOYMENT).refused == (f"{silent} stopped responding")
 
 
-def test_nor_if_that_happens_while_the_step_is_tried_again() -> None:
+def test_a_removal_is_not_retried_after_another_voter_stops_responding() -> None:
     """The leader dies, and the next one would grant the removal seconds later."""
     service = Engine()
     step, look, rest = until(service, StepKind.REMOVE)

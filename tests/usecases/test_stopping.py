@@ -155,7 +155,7 @@ def test_a_running_deployment_is_stopped_and_its_execution_is_not() -> None:
     assert account.done == ["d-1"]
 
 
-def test_one_whose_execution_has_died_is_stopped_too() -> None:
+def test_a_deployment_is_stopped_even_if_its_execution_has_died() -> None:
     account = Account(FAILED, rollout=Deployment("d-1", Progress.RUNNING))
     assert "the watchdog Lambda function will monitor the rollback" in stop(account).text
     running = Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING))
@@ -179,7 +179,7 @@ def test_a_stop_that_meets_the_creation_stops_what_is_created() -> None:
     assert "just created; if so, it will be stopped" in told[0]
 
 
-def test_but_no_longer_than_the_last_try_of_its_function() -> None:
+def test_stop_waits_for_a_deployment_to_appear_only_while_its_creation_may_be_in_flight() -> None:
     account = Account(moves_to="CreateDeployment")
     found = stop(account)
     assert (found.deed, found.deployment) == (StopEffect.STOPPED_EXECUTION, None)

@@ -63,7 +63,7 @@ def by_containers(monkeypatch):
         ("static", "bad:joins@0", "RolledBack"),
     ],
 )
-def test_they_are_added_one_node_at_a_time_and_no_unlock_is_advised(shape, faults, end):
+def test_check_containers_are_added_one_node_at_a_time_without_advice_to_unlock(shape, faults, end):
     played = Adding(faults, shape, old=False, new=True)
     assert (played.run().wrong, played.first.ended.at) == ((), end)
     assert [text for _, _, text in played.aws.messages if "quorumshift unlock" in text] == []

@@ -162,7 +162,7 @@ def test_each_function_may_stop_the_hung_task_that_a_rollback_takes_back(aborted
         ("static,declared,outside,older", "late@720 cut@0#2 revert@740.9 restart@0 chain@0+400#1"),
     ],
 )
-def test_so_does_an_ordinary_day_that_has_shown_a_defect(engine, faults):
+def test_a_scenario_that_once_exposed_a_bug_passes_every_invariant_check(engine, faults):
     assert day(engine, faults)[1].wrong == ()
 
 

@@ -186,7 +186,7 @@ def test_a_script_takes_a_bad_version_to_no_second_service_until_the_operator_re
     assert sorted(at.revisions()) == ["11", "11", "12"]
 
 
-def test_nor_does_it_take_on_a_version_that_was_stopped(cluster):
+def test_a_script_cannot_spread_a_stopped_version_to_another_service(cluster):
     at = cluster("static,outside", "chain@0+200")
     deploys(at, "started")
     at.wait(60)
@@ -195,7 +195,7 @@ def test_nor_does_it_take_on_a_version_that_was_stopped(cluster):
     assert at.revisions() == OLD
 
 
-def test_nor_one_that_is_held(cluster):
+def test_a_script_cannot_spread_a_held_version_to_a_second_service(cluster):
     at = cluster("static,outside,hold", "chain@0+60 bad:alarm@0")
     deploys(at, "held")
     until_told(at, "held")
@@ -423,7 +423,7 @@ def test_a_security_group_goes_back(cluster, shape):
 
 
 @BOTH
-def test_so_it_does_with_rollback(cluster, shape):
+def test_the_rollback_command_restores_the_security_group(cluster, shape):
     at = cluster(f"{shape},outside,unbaked", "regroup@0")
     deploys(at, "deployed")
     at.run(0, "rollback --yes")
@@ -438,7 +438,7 @@ def test_with_nothing_to_undo_it_stops_soon_and_says_where_to_look(cluster, shap
     assert WHERE in at.json(0, "status")["next"]
 
 
-def test_so_it_does_if_the_rollback_of_a_hold_fails(cluster):
+def test_status_says_where_to_look_if_the_rollback_of_a_held_deployment_fails(cluster):
     at = cluster("static,outside,hold", "secret@0+9000")
     deploys(at, "held")
     at.until_ended()

@@ -48,7 +48,7 @@ def test_without_a_fault_one_execution_deploys(engine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("engine", ROLLING_ENGINES)
-def test_so_it_does_in_every_shape_and_with_five_nodes(engine):
+def test_one_execution_deploys_every_service_layout_with_three_or_five_nodes(engine):
     assert ends(engine) == ends(engine, size=5) == ["Deployed"]
 
 

@@ -185,7 +185,7 @@ class TestContradictions:
         (doubt,) = combine(at=1.0, tasks=tasks, desired=3, view=told).unknown
         assert doubt.startswith("Tasks task/c/1 and task/c/2 share the address c")
 
-    def test_they_are_told_by_address_in_whatever_order_they_were_seen(self) -> None:
+    def test_duplicate_addresses_are_reported_the_same_way_in_any_order(self) -> None:
         def seen(addresses: str) -> object:
             tasks = [task(at, number) for at in addresses for number in (1, 2)]
             twins = [voter(f"{at}{number}", at) for at in addresses for number in (1, 2)]

@@ -43,7 +43,7 @@ def test_the_question_and_the_answer_are_logged_as_every_release_reads_them() ->
     assert approval_of((asked, yes)) == Approval(TRAFFIC, "hook-1", yes)
 
 
-def test_so_are_those_before_the_handover() -> None:
+def test_a_handover_approval_is_logged_in_the_format_that_every_release_reads() -> None:
     asked, yes = asking_for_handover("hook-2", 100), answered(HANDOVER, approved=True, who="ada")
     assert (asked.name, asked.passed, yes.name) == ("BeforeHandover", True, "HandoverApproval")
     assert asked.evidence == {"asksForHandover": "hook-2", "until": 1000}

@@ -80,7 +80,7 @@ def test_somebody_elses_deployment_has_no_revision_that_we_know() -> None:
     assert (told["stage"], told["greenPercent"]) == ("test", 0)
 
 
-def test_they_are_due_once_at_each_step_that_is_not_the_last() -> None:
+def test_custom_checks_are_due_once_at_each_traffic_step_except_the_last() -> None:
     def at(green: float) -> Deployment:
         return replace(ROLLOUT, traffic=Traffic(100 - green, green))
 

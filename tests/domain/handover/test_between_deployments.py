@@ -71,7 +71,7 @@ def test_a_silent_voter_is_waited_for_and_then_reported() -> None:
         )
 
 
-def test_so_is_a_voter_that_the_policy_does_not_need() -> None:
+def test_an_unresponsive_voter_is_reported_even_if_the_policy_does_not_need_it() -> None:
     assert rest(fleet(5, 0, silent="b5"), 60) == (PlanDecision.BLOCKED, "b5 did not respond")
 
 

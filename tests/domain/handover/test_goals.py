@@ -124,7 +124,7 @@ class TestFallbackGoal:
         lagging = fleet(3, 3, learners="g2", behind="g2", limited="b1 b2 b3")
         assert fallback_goal(derive_facts(lagging, ETCD, allowed), GREENS) == BLUES
 
-    def test_and_blue_if_green_cannot_go_on(self) -> None:
+    def test_the_fallback_goal_is_blue_if_the_handover_to_green_is_blocked(self) -> None:
         observation = fleet(3, 3, voters="b1 b2 b3 g1 g2", limited="b1 b2 b3 g1 g2")
         allowed = Policy(allow_inferred=True)
         assert plan(observation, GREENS, ETCD, allowed).decision is PlanDecision.BLOCKED

@@ -132,7 +132,7 @@ def test_a_step_that_is_not_done_is_a_refusal_with_its_answer() -> None:
     assert first.refusals_text() == 'The step "admit g1" failed once (too many).'
 
 
-def test_so_is_a_step_that_is_not_done_though_the_answer_says_so() -> None:
+def test_an_accepted_step_that_had_no_effect_is_remembered_as_a_refusal() -> None:
     seen = updated_memory(facts(at(WELL, 5)), remembered(WELL), step(StepKind.ADMIT, "g1"), "")
     assert seen.refusals[0].why.startswith("the request was accepted")
 

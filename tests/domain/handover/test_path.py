@@ -300,7 +300,9 @@ def test_no_path_of_a_raft_that_lacks_calls_is_better_than_ours(
 @pytest.mark.slow
 @pytest.mark.parametrize("lacks", LACKING)
 @pytest.mark.parametrize(("size", "tolerance"), [(3, 0), (3, 1), (4, 1)])
-def test_nor_is_a_whole_handover_of_such_a_raft(lacks: str, size: int, tolerance: int) -> None:
+def test_a_whole_handover_takes_the_best_path_on_a_server_with_limited_capabilities(
+    lacks: str, size: int, tolerance: int
+) -> None:
     compare(fleet(size, size), Policy(tolerance=tolerance), dialect=LACKING[lacks])
 
 

@@ -55,7 +55,7 @@ def test_other_services_and_clusters_are_left_out(name):
         {"eventTypeCode": "AWS_ECS_OPERATIONAL_ISSUE"},
     ],
 )
-def test_so_are_other_regions_accounts_and_events(detail):
+def test_notices_for_other_regions_accounts_and_event_types_are_ignored(detail):
     assert read(["main|db-1"], **detail) is None
 
 

@@ -68,7 +68,7 @@ def test_anothers_deployment_is_named_and_nothing_is_started() -> None:
     assert not api.asked("create_deployment")
 
 
-def test_one_that_was_started_in_between_is_named_as_well() -> None:
+def test_the_error_names_a_deployment_that_started_just_before_ours() -> None:
     group = Group()
 
     def create(**_: Any) -> Exception:

@@ -249,7 +249,7 @@ def test_a_rollback_needs_neither_the_table_nor_the_log(cluster, shape):
 
 
 @BOTH
-def test_nor_does_stop(cluster, shape):
+def test_status_and_stop_work_while_dynamodb_and_cloudwatch_logs_are_down(cluster, shape):
     at = cluster(f"{shape},outside")
     until_it_bakes(at)
     for api in ("dynamodb", "logs"):
@@ -263,7 +263,7 @@ def test_nor_does_stop(cluster, shape):
     assert at.world.hub.now - began < 900
 
 
-def test_nor_do_the_locks(cluster):
+def test_voters_are_locked_while_dynamodb_and_cloudwatch_logs_are_down(cluster):
     at = cluster("double")
     for api in ("dynamodb", "logs"):
         at.world.calls.outage(api, 4 * HOUR)

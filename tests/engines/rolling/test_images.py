@@ -99,7 +99,7 @@ def test_a_server_kind_says_which_upgrades_go_one_way(kind, old, new, one_way):
         ("rabbitmq", "rabbitmq:4.1.3-management", "rabbitmq:4.2.5-management"),
     ],
 )
-def test_so_does_a_preset(server, old, new):
+def test_a_preset_declares_which_upgrades_are_irreversible(server, old, new):
     settings = replace(SETTINGS, raft_options=replace(DECLARATION, server=server))
     rule = registry.server_kind("declared").one_way(settings)
     assert rule.at_first_start

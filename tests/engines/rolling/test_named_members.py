@@ -13,7 +13,7 @@ from quorumshift.guard.aws.fleet import NamedMembers
 from quorumshift.servers.statuses import reports, with_addresses
 
 
-def test_one_that_is_down_leaves_the_member_list_trusted():
+def test_a_named_member_that_is_down_leaves_the_member_list_trusted():
     """Otherwise its task would never be released, and no deployment could repair it."""
     listed = [RaftMember(one, f"etcd-{one}.internal", RaftRole.VOTER) for one in "123"]
     up = [

@@ -209,7 +209,9 @@ def test_an_alarm_from_before_the_deployment_does_not_keep_the_fix_out(tmp_path,
         assert (at.revisions(), subjects(at)) == (NEW, ["started", "deployed"])
 
 
-def test_but_one_that_fires_before_a_late_execution_comes_counts(tmp_path):
+def test_an_alarm_that_fires_after_the_deployment_starts_but_before_its_execution_rolls_back(
+    tmp_path,
+):
     with terminal("double,outside,deaf", tmp_path) as at:
         at.world.hub.after(60, lambda: at.world.aws.alarms.add(ALARM))
         at.somebody_deploys()

@@ -145,7 +145,7 @@ def test_votes_are_called_home_once_at_a_time_and_a_few_times_at_most() -> None:
     assert len(machine.executions) == 1 + ATTEMPTS
 
 
-def test_one_that_was_stopped_is_resumed_once() -> None:
+def test_a_stopped_handover_is_resumed_once() -> None:
     machine = Machine()
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
     machine.end(GREEN, "ABORTED")
@@ -155,7 +155,7 @@ def test_one_that_was_stopped_is_resumed_once() -> None:
     assert machine.executions[GREEN]["redriveCount"] == 1
 
 
-def test_one_that_a_person_has_redriven_runs() -> None:
+def test_a_handover_that_an_operator_has_redriven_is_not_redriven_again() -> None:
     machine = Machine()
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
     machine.end(GREEN, "ABORTED")

@@ -190,7 +190,9 @@ def test_the_clock_of_who_asks_does_not_matter(
 
 
 @pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/Los_Angeles"])
-def test_nor_does_the_time_zone_of_the_session(table: Table, zone: str) -> None:
+def test_the_sessions_time_zone_does_not_affect_which_servers_are_listed(
+    table: Table, zone: str
+) -> None:
     table.add("10.0.0.1", age=29)
     table.add("10.0.0.2", age=31)
     table.run(f"ALTER ROLE snaketron SET timezone = '{zone}'")
