@@ -16,7 +16,7 @@ from quorumshift.domain.releases import VERSION, StackRelease, unnumbered
 from quorumshift.domain.request.request import KEYS, Request
 from tasks.wiring import wiring
 from tests.sample import DEFINITION, DIGEST, REPOSITORY
-from tests.tasks.test_deploy_tasks import revision_is
+from tests.tasks.stubs import stub_revision
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_the_preview_says_what_happens_to_a_running_execution(
 def test_the_image_that_serves_gets_a_new_revision_only_if_its_own_was_deregistered(
     world, monkeypatch, status, after
 ):
-    revision_is(world, {"name": "app", "image": f"{REPOSITORY}@{DIGEST}"}, status=status)
+    stub_revision(world, {"name": "app", "image": f"{REPOSITORY}@{DIGEST}"}, status=status)
     shown = gathered(monkeypatch)
     assert shown.after == after
     assert bool(shown.changes) == (after is None)

@@ -1,7 +1,7 @@
-"""Two ways in which a test scripts the matrix's world. Neither answers a call of AWS itself.
+"""Two ways for a test to script the crash matrix's simulation.
 
-:func:`deployed` is a whole run under the matrix's judges. In :class:`Stepped` only the functions
-run that the test calls.
+:func:`run_deployment` runs a whole deployment under the invariant checks. :class:`Stepped` runs
+only the functions that the test calls.
 """
 
 from __future__ import annotations
@@ -35,6 +35,8 @@ DEPLOYMENT = "d-000000001"
 IMAGE = f"{REPOSITORY}@sha256:{'3' * 64}"
 """What does not run yet: it becomes revision 12."""
 DOWN, DENIED = refusal("InternalError", status=500), refusal("AccessDeniedException")
+NO_FINAL_NOTIFICATION = f"told {FIRST}"
+"""The invariant check that fails if the first execution's result is never sent."""
 
 Before = Callable[["Scripted", str, int], object]
 """Gets the world, a function that is about to run, and how often it has been invoked. It may change
@@ -122,17 +124,19 @@ class Scripted(World):
         return self.first.ended.cause
 
 
-def deployed(
+def run_deployment(
     faults: str = "",
     before: Before = lambda world, function, times: None,
     *,
     request: Any = mock.sentinel,
     engine: str = "codedeploy",
-    fails: tuple[str, ...] = (),
+    expected_violations: tuple[str, ...] = (),
     **settings: Any,
 ) -> Scripted:
-    """A whole run, in which the judges find nothing but ``fails``. How it ends is for the test to
-    check, because the judges do not know what ``before`` has done."""
+    """Run a whole deployment, and check that it violates only the expected invariants.
+
+    The test must check how the deployment ends, because that depends on what ``before`` does.
+    """
     world, times = Scripted(read(faults), engine=engine, strict=True), Counter[str]()
     world.configure(**settings)
     world.request = {"image": IMAGE} if request is mock.sentinel else request
@@ -144,7 +148,7 @@ def deployed(
 
     with mock.patch("tests.crash.functions.handler", meddled):
         ran = world.run()
-    assert set(ran.kinds) - {"deployed"} == set(fails), ran.wrong
+    assert set(ran.kinds) - {"deployed"} == set(expected_violations), ran.wrong
     return world
 
 
@@ -156,15 +160,15 @@ class Stepped(Scripted):
     """ECS, the engine and Raft go on whenever somebody sleeps. Executions do not move, events
     reach nobody, and every hook passes unasked, up to the one that the test wants to call.
 
-    ``state``: the data of ``deploy``. ``event``: of the hook that waits. ``made``: the calls of
-    AWS since the last :meth:`reach`.
+    ``state``: the data of ``deploy``. ``event``: of the hook that waits. ``aws_calls``: the
+    calls since the last :meth:`reach`.
     """
 
     def __init__(self, engine: str = "codedeploy") -> None:
         super().__init__(engine=engine)
         self.state: dict[str, Any] = {}
         self.event: dict[str, Any] = {}
-        self.made: list[tuple[str, Any]] = []
+        self.aws_calls: list[tuple[str, Any]] = []
         self._wanted = self._waits = ""
         vars(self.calls)["make"] = self._make
         vars(self.functions).update(_run=self._invoked, pause=self.sleep)
@@ -187,7 +191,7 @@ class Stepped(Scripted):
         context = Context(self.hub, self.hub.now + seconds) if seconds else None
         return through_json(handler(function)(through_json(event or {}), context))
 
-    def enter(self, name: str, seconds: int = 0) -> Any:
+    def run_state(self, name: str, seconds: int = 0) -> Any:
         """Run a state of ``deploy``, and keep its result where the state machine does."""
         result = self.call(name, self.state, seconds)
         self.state = place(self.state, definition(DEPLOY)["States"][name]["ResultPath"], result)
@@ -197,14 +201,14 @@ class Stepped(Scripted):
         """Begin the first execution with this request."""
         self.begin(FIRST, request)
         self.state = {"input": request, "execution": EXECUTION}
-        return self.enter("ValidateRequest")
+        return self.run_state("ValidateRequest")
 
     def deploy(self, hook: str = "AfterAllowTraffic", **request: Any) -> None:
         """Create a deployment, and :meth:`reach` a hook."""
         self._wanted = hook
         self.validate(**(request or {"image": IMAGE}))
-        self.enter("RegisterTaskDefinition")
-        self.enter("CreateDeployment")
+        self.run_state("RegisterTaskDefinition")
+        self.run_state("CreateDeployment")
         self.reach(hook)
 
     def reach(self, hook: str) -> None:
@@ -214,15 +218,17 @@ class Stepped(Scripted):
         self._wanted, self._waits = hook, ""
         self.hub.run(lambda: self._waits == hook, 600)
         assert self._waits == hook
-        self.made.clear()
+        self.aws_calls.clear()
 
-    def hook(self, seconds: int = 0, **more: Any) -> str:
-        """Run the hook that waits. Returns what the engine hears; empty: nothing."""
-        return self.call(self._waits, self.event | more, seconds).get("hookStatus", self.heard)
+    def invoke_hook(self, seconds: int = 0, **more: Any) -> str:
+        """Invoke the pending hook. Return the status that the engine gets, or an empty string."""
+        return self.call(self._waits, self.event | more, seconds).get(
+            "hookStatus", self.reported_status
+        )
 
     @property
-    def heard(self) -> str:
-        """CodeDeploy's answer from the hook that waits, or waited last."""
+    def reported_status(self) -> str:
+        """The status that the latest hook has reported to CodeDeploy, or an empty string."""
         return self.deployment.answers.get(self.event.get("LifecycleEventHookExecutionId", ""), "")
 
     def stop(self) -> None:
@@ -252,7 +258,7 @@ class Stepped(Scripted):
             if votes:
                 self._call("raft", "promote", (str(len(self.cluster.nodes)), BLUE, 0))
 
-    def hand_over(self, until: str = "") -> Execution:
+    def run_handover(self, until: str = "") -> Execution:
         """Run the newest handover to its end, or until it is about to enter a state."""
         *_, one = self.handovers.values()
 
@@ -267,12 +273,12 @@ class Stepped(Scripted):
             one.status, one.stopped = "FAILED" if one.ended.error else "SUCCEEDED", self.hub.now
         return one
 
-    def asked(self, operation: str) -> list[Any]:
+    def list_calls(self, operation: str) -> list[Any]:
         """The arguments of each call of one operation."""
-        return [given for name, given in self.made if name == operation]
+        return [given for name, given in self.aws_calls if name == operation]
 
     def _make(self, api: str, operation: str, given: Any) -> Any:
-        self.made.append((operation, given))
+        self.aws_calls.append((operation, given))
         self.sleep(0)
         return self._call(api, operation, given)
 

@@ -30,7 +30,7 @@ def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_ove
         monkeypatch.setattr(ListedDeployments, "mark", lambda *_: None)
         world.silence(B2)
         world.sleep(age)
-        assert world.hook() == status
+        assert world.invoke_hook() == status
 
 
 @pytest.mark.extended

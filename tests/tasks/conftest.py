@@ -1,4 +1,14 @@
-"""The handlers over the crash matrix's world, one call at a time."""
+"""Fixtures for calling one Lambda handler at a time against simulated AWS and Raft.
+
+*Blue* is the old version (tasks ``B1`` to ``B3``, revision 11), and *green* is the new one (``G1``
+to ``G3``, revision 12). A *lock* is ECS task protection. A *handover* is the execution that moves
+the Raft votes from one version to the other. *Evidence* is the log of a deployment's check results.
+
+``world`` is a ``Stepped`` from ``tests/crash/scripted.py``. ``world.deploy(hook)`` runs a
+deployment until it waits for that lifecycle hook (by default, the last one), and
+``world.invoke_hook()`` invokes the hook. ``world.run_state(state)`` runs one state's handler, and
+``world.answer(call, response)`` stubs an AWS call.
+"""
 
 from __future__ import annotations
 
@@ -9,48 +19,48 @@ import pytest
 from quorumshift.ports.traffic import LoadSeen, Reply, StatusSeen
 from tests.crash.scripted import Stepped
 
-BY_ECS = pytest.mark.parametrize("world", ["ecs"], indirect=True)
-ENGINES = pytest.mark.parametrize("world", ["codedeploy", "ecs"], indirect=True)
+ECS_ENGINE = pytest.mark.parametrize("world", ["ecs"], indirect=True)
+BOTH_ENGINES = pytest.mark.parametrize("world", ["codedeploy", "ecs"], indirect=True)
 
 
 @pytest.fixture
 def world(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Stepped]:
-    """Three blue voters, and no deployment yet."""
-    made = Stepped(getattr(request, "param", "codedeploy"))
-    with made.patched():
-        yield made
+    """A service with three blue voters and no deployment."""
+    simulation = Stepped(getattr(request, "param", "codedeploy"))
+    with simulation.patched():
+        yield simulation
         monkeypatch.undo()  # first, or it would put the world's patches back
-    made.hub.close()
+    simulation.hub.close()
 
 
-class Site:
-    """The probe. ``broken``: a part of the URLs that fail."""
+class FakeProbe:
+    """Records HTTP requests. A request fails if its URL contains ``failing_url``."""
 
     def __init__(self) -> None:
-        self.asked: list[str] = []
-        self.broken = self.host = ""
-        self.bears = LoadSeen(200, (), 84)
+        self.requests: list[str] = []
+        self.failing_url = self.host = ""
+        self.load_result = LoadSeen(200, (), 84)
 
-    def __call__(self, host: str) -> Site:
+    def __call__(self, host: str) -> FakeProbe:
         self.host = host
         return self
 
     def load(self, url: str, requests: int, seconds: int) -> LoadSeen:
-        self.asked.append(f"{requests} in {seconds} s: {url}")
-        return self.bears
+        self.requests.append(f"{requests} in {seconds} s: {url}")
+        return self.load_result
 
     def get(self, url: str) -> Reply:
-        self.asked.append(url)
-        return Reply(self.broken not in url or not self.broken, f"GET {url}")
+        self.requests.append(url)
+        return Reply(self.failing_url not in url or not self.failing_url, f"GET {url}")
 
     websocket = get
 
     def status(self, url: str, seconds: float) -> StatusSeen:
-        self.asked.append(url)
+        self.requests.append(url)
         return StatusSeen(200, f"GET {url}: 200")
 
 
 @pytest.fixture
-def site(world: Stepped, monkeypatch: pytest.MonkeyPatch) -> Site:
-    monkeypatch.setattr("quorumshift.adapters.http_probe.HttpProbe", made := Site())
-    return made
+def probe(world: Stepped, monkeypatch: pytest.MonkeyPatch) -> FakeProbe:
+    monkeypatch.setattr("quorumshift.adapters.http_probe.HttpProbe", fake := FakeProbe())
+    return fake

@@ -1,4 +1,5 @@
-"""Green's metrics beside blue's, which come late, as those of a load balancer do."""
+"""Metric checks compare green with blue. The data arrives three minutes late, like a load
+balancer's."""
 
 from __future__ import annotations
 
@@ -14,58 +15,69 @@ from quorumshift.report.findings import findings
 from tasks.wiring import evidence
 from tests.crash.aws import when
 from tests.crash.scripted import DEPLOYMENT, DOWN
-from tests.tasks.conftest import BY_ECS
-from tests.tasks.test_own_checks import shift
+from tests.tasks.conftest import ECS_ENGINE
+from tests.tasks.stubs import shift_traffic
 
-TIME = OwnCheck(
+LATENCY_CHECK = OwnCheck(
     "time",
     holds="green.t <= IF(percent < 50, 3, 2) * blue.t",
     metrics={"t": "AWS/ApplicationELB TargetResponseTime Average"},
 )
-PAID = OwnCheck("paid", holds="green.n > 0", metrics={"n": "Orders Paid Sum Revision={revision}"})
+ORDERS_CHECK = OwnCheck(
+    "paid", holds="green.n > 0", metrics={"n": "Orders Paid Sum Revision={revision}"}
+)
 COLOURS = {"targetgroup/green/1": "green", "targetgroup/blue/1": "blue"}
-LATE_SECONDS = 180
+METRIC_DELAY_SECONDS = 180
 
 
 class Canary:
-    """A deployment that is polled once a minute. ``data``: dimension → minute → value."""
+    """A deployment that is polled once a minute. ``data[dimension][minute]`` is a metric's
+    value."""
 
     def __init__(self, world):
         self.world, self.status, self.paid = world, "Complete", 7
         self.data = {"blue": {}, "green": {}, "12": {}}
         groups = {"balancer": "app/lb/1", "target_groups": (*COLOURS,)}
-        world.configure(checks=(PAID, TIME), poll_seconds=60, **groups)
+        world.configure(checks=(ORDERS_CHECK, LATENCY_CHECK), poll_seconds=60, **groups)
         world.answer("cloudwatch.get_metric_data", self._answer)
         world.deploy("BeforeAllowTraffic")
         world.sleep(60 - world.hub.now % 60)
-        self.run(3, 0, green=99)  # test requests
+        self.poll_for_failure(minutes=3, percent=0, green_latency=99)  # test requests
 
-    def run(self, minutes, percent, green=1, blue=1):
-        """Why it must stop within so many minutes; empty: it goes on."""
-        shift(self.world, percent)
+    def poll_for_failure(self, minutes, percent, green_latency=1, blue_latency=1):
+        """Send ``percent`` of the traffic to green, and report these latencies for each version.
+
+        Return the cause if a poll fails the deployment, and otherwise an empty string.
+        """
+        shift_traffic(self.world, percent)
         for _ in range(minutes):
-            if cause := self.world.enter("PollDeployment")["meaning"]["cause"]:
+            if cause := self.world.run_state("PollDeployment")["meaning"]["cause"]:
                 return cause
             now = self.world.hub.now
             if percent < 100:
-                self.data["blue"][now] = blue
-            if green is not None:
-                self.data["green"][now] = green
+                self.data["blue"][now] = blue_latency
+            if green_latency is not None:
+                self.data["green"][now] = green_latency
             self.data["12"][now] = self.paid
             self.world.sleep(60)
         return ""
 
-    def logged(self):
-        return [(one["evidence"]["greenPercent"], one["passed"]) for one in self.world.evidence]
+    def list_results(self):
+        """Return green's share of the traffic and whether it passed, for each logged result."""
+        return [
+            (entry["evidence"]["greenPercent"], entry["passed"]) for entry in self.world.evidence
+        ]
 
-    def last_hook(self):
-        """Whether it starts the handover."""
+    def last_hook_starts_handover(self):
+        """Invoke AfterAllowTraffic, and return whether a handover has started."""
         with suppress(Transient):
             self.world.call("AfterAllowTraffic", self.world.event)
         return bool(self.world.handovers)
 
     def _answer(self, MetricDataQueries, StartTime, EndTime):
-        since, until, results = StartTime.timestamp(), EndTime.timestamp() - LATE_SECONDS, []
+        since = StartTime.timestamp()
+        until = EndTime.timestamp() - METRIC_DELAY_SECONDS
+        results = []
         for query in MetricDataQueries:
             which = query["MetricStat"]["Metric"]["Dimensions"][0]["Value"]
             data = self.data[COLOURS.get(which, which)]
@@ -80,108 +92,154 @@ def canary(world):
     return Canary(world)
 
 
-def test_the_votes_wait_for_a_pass_with_all_users_on_green(canary):
-    assert canary.run(30, 10) == canary.run(5, 100) == ""
-    assert canary.logged() == [(10, True)]
-    assert canary.last_hook() is False
-    (waits,) = (one.text for one in findings(canary.world.state) if one.kind == "metrics")
-    assert "paid, time" in waits
-    canary.run(1, 100)
-    assert canary.logged() == [(10, True), (100, True)]
-    assert canary.last_hook() is True
-    assert canary.run(15, 100, green=9) == "", "while the votes move, only alarms watch"
+def test_the_handover_waits_until_the_metrics_pass_with_all_traffic_on_green(canary):
+    """The metrics arrive late, so the result for 100% takes six polls."""
+    assert canary.poll_for_failure(minutes=30, percent=10) == ""
+    assert canary.poll_for_failure(minutes=5, percent=100) == ""
+    assert canary.list_results() == [(10, True)]
+    assert canary.last_hook_starts_handover() is False
+    (waiting_message,) = (
+        finding.text for finding in findings(canary.world.state) if finding.kind == "metrics"
+    )
+    assert "paid, time" in waiting_message
+    canary.poll_for_failure(minutes=1, percent=100)
+    assert canary.list_results() == [(10, True), (100, True)]
+    assert canary.last_hook_starts_handover() is True
+    assert canary.poll_for_failure(minutes=15, percent=100, green_latency=9) == "", (
+        "metrics are ignored during the handover"
+    )
 
 
-@BY_ECS
-def test_the_last_hook_of_ecs_waits_for_that_pass_too(world):
-    world.configure(checks=(PAID,))
+@ECS_ENGINE
+def test_with_ecs_the_handover_waits_until_the_metrics_pass_with_all_traffic_on_green(world):
+    """``waited`` tells the last hook that the five-minute bake is over."""
+    world.configure(checks=(ORDERS_CHECK,))
     world.deploy()
-    assert world.hook(hookDetails={"waited": 300}) == "IN_PROGRESS"
+    assert world.invoke_hook(hookDetails={"waited": 300}) == "IN_PROGRESS"
     assert world.handovers == {}
     evidence().write(DEPLOYMENT, HookResult(METRICS, True, "", at_step(100)))
-    world.hook(hookDetails={"waited": 300})
+    world.invoke_hook(hookDetails={"waited": 300})
     assert world.handovers
 
 
-def test_a_bad_version_is_stopped_as_soon_as_two_whole_minutes_are_known(canary):
-    assert canary.run(5, 10, green=3.5) == ""
-    assert "green.t = 3.5, blue.t = 1, percent = 10" in canary.run(1, 10)
+def test_a_slow_version_fails_as_soon_as_two_full_minutes_of_metrics_arrive(canary):
+    """At 10% of the traffic, green's latency may be at most three times blue's."""
+    assert canary.poll_for_failure(minutes=5, percent=10, green_latency=3.5) == ""
+    assert "green.t = 3.5, blue.t = 1, percent = 10" in canary.poll_for_failure(
+        minutes=1, percent=10
+    )
     assert canary.world.state["observation"]["meaning"]["error"] == "OwnCheckFailed"
-    assert canary.logged() == [(10, False)]
+    assert canary.list_results() == [(10, False)]
 
 
-def test_at_the_last_hook_green_has_all_users_whatever_the_weights_say(canary):
+def test_at_the_last_hook_green_counts_as_having_all_traffic_whatever_the_weights_show(canary):
+    """CodeDeploy shows 0% on green, but the metric checks are logged as passing at 100%."""
     canary.world.deployment.stages["AfterAllowTraffic"] = "InProgress"
-    canary.run(6, 0)
-    assert canary.logged() == [(100, True)]
+    canary.poll_for_failure(minutes=6, percent=0)
+    assert canary.list_results() == [(100, True)]
 
 
-@pytest.mark.parametrize("why", ["green.t", "InternalError", "target group"])
-def test_no_data_fails_after_ten_minutes(canary, why):
+@pytest.mark.parametrize(
+    "cause",
+    ["green.t", "InternalError", "target group"],
+    ids=["no data points", "CloudWatch error", "no registered targets"],
+)
+def test_a_check_without_data_fails_after_ten_minutes_and_reports_why(canary, cause):
     canary.data["green"].clear()
-    if why == "InternalError":
-        canary.status = why
-    if why == "target group":
+    if cause == "InternalError":
+        canary.status = cause
+    if cause == "target group":
         canary.world.answer("elbv2.describe_target_health", {"TargetHealthDescriptions": []})
-    assert canary.run(10, 10, green=None) == ""
-    assert why in canary.run(1, 10)
+    assert canary.poll_for_failure(minutes=10, percent=10, green_latency=None) == ""
+    assert cause in canary.poll_for_failure(minutes=1, percent=10)
 
 
-def test_the_last_pass_is_logged_until_the_hook_can_read_it(canary):
-    mend = canary.world.answer("logs.put_log_events", DOWN)
-    assert canary.run(8, 100) == canary.run(8, 100, green=9) == ""
-    mend()
-    canary.run(3, 100)
-    assert canary.logged() == [(100, True)]
+def test_logging_the_final_pass_is_retried_after_a_cloudwatch_logs_outage(canary):
+    """The hook reads the pass from the log. High latency after the pass doesn't reverse it."""
+    restore = canary.world.answer("logs.put_log_events", DOWN)
+    assert canary.poll_for_failure(minutes=8, percent=100) == ""
+    assert canary.poll_for_failure(minutes=8, percent=100, green_latency=9) == ""
+    restore()
+    canary.poll_for_failure(minutes=3, percent=100)
+    assert canary.list_results() == [(100, True)]
 
 
-@pytest.mark.parametrize("differs", [{"description": "by hand"}, {"ignores_alarms": True}])
-def test_a_rollback_and_a_deployment_of_others_are_not_held(canary, differs):
-    vars(canary.world.deployment).update(differs)
-    assert canary.run(12, 100, green=9) == ""
-    assert canary.last_hook() is True
+@pytest.mark.parametrize(
+    "attributes",
+    [{"description": "by hand"}, {"ignores_alarms": True}],
+    ids=["another tool", "rollback"],
+)
+def test_bad_metrics_do_not_block_a_rollback_or_a_deployment_started_by_another_tool(
+    canary, attributes
+):
+    vars(canary.world.deployment).update(attributes)
+    assert canary.poll_for_failure(minutes=12, percent=100, green_latency=9) == ""
+    assert canary.last_hook_starts_handover() is True
 
 
-def test_one_bad_minute_is_no_failure_and_neither_is_what_slows_both(canary):
-    assert canary.run(5, 10) == canary.run(1, 10, green=9) == canary.run(15, 10, 9, blue=9) == ""
+def test_one_slow_minute_or_a_slowdown_of_both_versions_does_not_fail_the_deployment(canary):
+    assert canary.poll_for_failure(minutes=5, percent=10) == ""
+    assert canary.poll_for_failure(minutes=1, percent=10, green_latency=9) == ""
+    assert canary.poll_for_failure(minutes=15, percent=10, green_latency=9, blue_latency=9) == ""
 
 
-def test_a_minute_is_judged_by_the_step_that_it_belongs_to(canary):
-    assert canary.run(6, 10, green=2.5) == canary.run(5, 50, green=2.5) == ""
-    assert "percent = 50" in canary.run(1, 50)
+def test_late_data_is_judged_by_the_limit_of_the_traffic_step_in_which_it_was_measured(canary):
+    """Green's latency may be three times blue's below 50% of the traffic, and twice from then
+    on."""
+    assert canary.poll_for_failure(minutes=6, percent=10, green_latency=2.5) == ""
+    assert canary.poll_for_failure(minutes=5, percent=50, green_latency=2.5) == ""
+    assert "percent = 50" in canary.poll_for_failure(minutes=1, percent=50)
 
 
-def test_all_at_once_is_compared_with_blues_last_whole_minute(canary):
-    canary.run(1, 0, blue=2)
-    canary.run(1, 0, blue=50)
-    assert "green.t = 5, blue.t = 2, percent = 100" in canary.run(9, 100, green=5)
+def test_an_all_at_once_shift_compares_green_with_blues_last_full_minute(canary):
+    """Blue's latency of 50 is ignored, because the traffic shifted during that minute."""
+    canary.poll_for_failure(minutes=1, percent=0, blue_latency=2)
+    canary.poll_for_failure(minutes=1, percent=0, blue_latency=50)
+    assert "green.t = 5, blue.t = 2, percent = 100" in canary.poll_for_failure(
+        minutes=9, percent=100, green_latency=5
+    )
 
 
-def test_bad_minutes_count_although_they_come_late(canary):
-    canary.run(12, 10)
+def test_bad_data_that_arrives_late_for_two_earlier_minutes_fails_the_deployment(canary):
+    canary.poll_for_failure(minutes=12, percent=10)
     canary.data["green"] |= dict.fromkeys(list(canary.data["green"])[4:6], 9)
-    assert "green.t = 9" in canary.run(1, 10)
+    assert "green.t = 9" in canary.poll_for_failure(minutes=1, percent=10)
 
 
-def test_two_checks_need_not_be_good_in_the_same_minutes(canary):
+def test_two_checks_pass_even_if_their_good_minutes_differ(canary):
+    """Each check has one bad minute in four: no paid orders, or a latency of 9."""
     for minute in range(10):
         canary.paid = 0 if minute % 4 == 2 else 7
-        assert canary.run(1, 100, green=1 if minute % 4 else 9) == ""
-    assert canary.logged() == [(100, True)]
+        assert (
+            canary.poll_for_failure(minutes=1, percent=100, green_latency=1 if minute % 4 else 9)
+            == ""
+        )
+    assert canary.list_results() == [(100, True)]
 
 
-def test_the_last_hook_waits_no_longer_for_the_good_minutes_before(canary):
-    assert canary.run(8, 10) == canary.run(10, 100, green=None) == ""
-    assert "10 min" in canary.run(1, 100)
+def test_good_data_at_an_earlier_step_does_not_extend_the_ten_minute_wait_for_data(canary):
+    assert canary.poll_for_failure(minutes=8, percent=10) == ""
+    assert canary.poll_for_failure(minutes=10, percent=100, green_latency=None) == ""
+    assert "10 min" in canary.poll_for_failure(minutes=1, percent=100)
 
 
-@pytest.mark.parametrize(("value", "ok"), [(50, None), (10, None), (51, False)])
-def test_between_two_looks_a_minute_may_belong_to_either_step(value: int, ok: bool | None):
-    seen = Analysis(0, (Share(10, at=60, until=60, waited=0), Share(50, 360, 360, 300)))
+@pytest.mark.parametrize(
+    ("value", "ok"),
+    [
+        pytest.param(50, None, id="within one limit: undecided"),
+        pytest.param(10, None, id="within both limits: undecided"),
+        pytest.param(51, False, id="above both limits: fails"),
+    ],
+)
+def test_data_between_two_polls_fails_only_if_it_violates_the_limits_of_both_traffic_steps(
+    value: int, ok: bool | None
+):
+    """Green had 10% of the traffic at 60 s and 50% at 360 s, so the limit was either 10 or 50."""
+    analysis = Analysis(0, (Share(10, at=60, until=60, waited=0), Share(50, 360, 360, 300)))
     series = {"green.n": dict.fromkeys((120.0, 180.0, 240.0), value)}
-    assert judge(Comparison("n", "green.n <= percent", 2), series, seen, 300)[0].ok is ok
+    assert judge(Comparison("n", "green.n <= percent", 2), series, analysis, 300)[0].ok is ok
 
 
-def test_an_old_pass_does_not_last(canary):
-    assert canary.run(8, 10) == ""
-    assert "green.t = 1" in canary.run(14, 10, green=None)
+def test_a_check_that_has_passed_fails_if_its_data_stops_arriving(canary):
+    assert canary.poll_for_failure(minutes=8, percent=10) == ""
+    assert "green.t = 1" in canary.poll_for_failure(minutes=14, percent=10, green_latency=None)

@@ -1,4 +1,4 @@
-"""A deployment that the operator must approve waits in its hook, with both engines."""
+"""A deployment that needs approval waits in a lifecycle hook until an operator decides."""
 
 from __future__ import annotations
 
@@ -14,166 +14,199 @@ from tasks import wiring as functions
 from tasks.wiring import wiring
 from tests.crash.scripted import DENIED, DEPLOYMENT, IMAGE
 from tests.sample import ACCOUNT, SETTINGS
-from tests.tasks.conftest import BY_ECS, ENGINES
+from tests.tasks.conftest import BOTH_ENGINES, ECS_ENGINE
 
-FIRST, LAST = "AfterAllowTestTraffic", "AfterAllowTraffic"
+TEST_TRAFFIC_HOOK, LAST_HOOK = "AfterAllowTestTraffic", "AfterAllowTraffic"
 
 
-def waiting(world, hook):
-    """The hook was invoked twice, as Lambda and ECS may do."""
+def deploy_until_approval(world, hook):
+    """Deploy up to ``hook``, and invoke it twice, as Lambda and ECS may do."""
     world.deploy(hook, image=IMAGE, approval=[TRAFFIC.name, HANDOVER.name])
-    assert {again(world) for _ in range(2)} <= {"", "IN_PROGRESS"}
+    assert {invoke_hook_after_bake(world) for _ in range(2)} <= {"", "IN_PROGRESS"}
 
 
-def again(world):
-    return world.hook(hookDetails={**world.event.get("hookDetails", {}), "waited": 300}).upper()
+def invoke_hook_after_bake(world):
+    return world.invoke_hook(
+        hookDetails={**world.event.get("hookDetails", {}), "waited": 300}
+    ).upper()
 
 
-def decide(approved, who="ada", *pause, **more):
-    return wiring().approver.decide(DEPLOYMENT, *pause, approved=approved, who=who, **more)
+def submit_decision(*pause, approved, who="ada", **options):
+    return wiring().approver.decide(DEPLOYMENT, *pause, approved=approved, who=who, **options)
 
 
-@ENGINES
-@pytest.mark.parametrize(("approved", "answer"), [(True, "SUCCEEDED"), (False, "FAILED")])
-def test_the_engine_hears_the_operators_answer_to_the_traffic(world, approved, answer):
-    waiting(world, FIRST)
+@BOTH_ENGINES
+@pytest.mark.parametrize(("approved", "hook_status"), [(True, "SUCCEEDED"), (False, "FAILED")])
+def test_approving_or_rejecting_the_traffic_shift_completes_the_hook_and_is_logged(
+    world, approved, hook_status
+):
+    """CodeDeploy gets the status at once, and ECS gets it when it next invokes the hook."""
+    deploy_until_approval(world, TEST_TRAFFIC_HOOK)
     (message,) = world.messages
     assert SETTINGS.test_url in message
     assert "#dashboards/dashboard/shop" in message
-    decide(approved, comment="so it is")
-    assert (world.heard.upper() if "DeploymentId" in world.event else again(world)) == answer
-    logged, *_ = (one for one in world.evidence if one["name"] == "Approval")
+    submit_decision(approved=approved, comment="checked the dashboard")
+    assert (
+        world.reported_status.upper()
+        if "DeploymentId" in world.event
+        else invoke_hook_after_bake(world)
+    ) == hook_status
+    logged, *_ = (entry for entry in world.evidence if entry["name"] == "Approval")
     assert "ada" in logged["reason"]
-    assert "so it is" in logged["reason"]
+    assert "checked the dashboard" in logged["reason"]
 
 
-@pytest.mark.parametrize(("approved", "then"), [(True, ("", ["green"])), (False, ("Failed", []))])
-def test_the_operator_starts_the_handover_and_never_lets_blue_end(world, approved, then):
-    waiting(world, LAST)
+@pytest.mark.parametrize(
+    ("approved", "hook_status", "handovers"), [(True, "", ["green"]), (False, "Failed", [])]
+)
+def test_approving_the_handover_starts_it_and_rejecting_it_fails_the_hook(
+    world, approved, hook_status, handovers
+):
+    """An approval must leave the hook open, or CodeDeploy would stop blue while it still votes."""
+    deploy_until_approval(world, LAST_HOOK)
     assert world.handovers == {}
     assert wiring().approver.waits(DEPLOYMENT) == "before-handover"
-    decide(approved)
-    assert (world.heard, [*world.handovers]) == then == (world.hook(), [*world.handovers])
+    submit_decision(approved=approved)
+    assert world.reported_status == hook_status
+    assert [*world.handovers] == handovers
+    assert world.invoke_hook() == hook_status  # a repeated invocation changes nothing
+    assert [*world.handovers] == handovers
     assert wiring().approver.waits(DEPLOYMENT) == ""
     assert len(world.messages) == 1
 
 
-@BY_ECS
+@ECS_ENGINE
 @pytest.mark.parametrize(
-    ("approved", "then"), [(True, ("IN_PROGRESS", ["green"])), (False, ("FAILED", []))]
+    ("approved", "hook_status", "handovers"),
+    [(True, "IN_PROGRESS", ["green"]), (False, "FAILED", [])],
 )
-def test_with_ecs_the_operator_is_asked_after_the_bake_and_the_hook_goes_on(world, approved, then):
-    world.deploy(LAST, image=IMAGE, approval=[HANDOVER.name])
-    assert world.hook() == "IN_PROGRESS"
+def test_with_ecs_approval_is_requested_after_the_bake_and_applied_by_the_next_hook_call(
+    world, approved, hook_status, handovers
+):
+    world.deploy(LAST_HOOK, image=IMAGE, approval=[HANDOVER.name])
+    assert world.invoke_hook() == "IN_PROGRESS"
     assert world.messages == []
-    assert {again(world) for _ in range(2)} == {"IN_PROGRESS"}
-    decide(approved)
+    assert {invoke_hook_after_bake(world) for _ in range(2)} == {"IN_PROGRESS"}
+    submit_decision(approved=approved)
     assert world.handovers == {}
     assert len(world.messages) == 1
-    assert (again(world), [*world.handovers]) == then
+    assert invoke_hook_after_bake(world) == hook_status
+    assert [*world.handovers] == handovers
 
 
-def test_nobody_is_asked_about_a_version_that_does_not_answer(world, site):
-    world.deploy(FIRST, image=IMAGE, approval=[TRAFFIC.name])
-    site.broken = "/health"
-    assert world.hook() == "Failed"
+def test_no_approval_is_requested_for_a_version_that_fails_its_health_check(world, probe):
+    world.deploy(TEST_TRAFFIC_HOOK, image=IMAGE, approval=[TRAFFIC.name])
+    probe.failing_url = "/health"
+    assert world.invoke_hook() == "Failed"
     assert world.messages == []
     with pytest.raises(InvalidRequest):
-        decide(True)
+        submit_decision(approved=True)
 
 
-def test_an_answer_that_did_not_arrive_is_given_again_but_never_reversed(world):
-    waiting(world, FIRST)
-    mend = world.answer("codedeploy.put_lifecycle_event_hook_execution_status", DENIED)
+def test_a_decision_that_did_not_reach_codedeploy_can_be_resent_but_not_reversed(world):
+    """Ada approves first, so her decision is the one that counts when Bob retries."""
+    deploy_until_approval(world, TEST_TRAFFIC_HOOK)
+    restore = world.answer("codedeploy.put_lifecycle_event_hook_execution_status", DENIED)
     with pytest.raises(Exception, match="AccessDenied"):
-        decide(True)
-    mend()
+        submit_decision(approved=True)
+    restore()
     with pytest.raises(InvalidRequest, match="ada"):
-        decide(False, "bob")
-    assert "ada" in decide(True, "bob")[1].reason
-    assert world.heard == "Succeeded"
+        submit_decision(approved=False, who="bob")
+    assert "ada" in submit_decision(approved=True, who="bob")[1].reason
+    assert world.reported_status == "Succeeded"
 
 
-def lagging(world, seconds):
-    """From now on a line of the evidence can be read only so long after it was written."""
+def delay_logs(world, seconds):
+    """Make each new log entry readable only after this delay."""
     put = world.aws.operations["logs"]["put_log_events"]
     world.answer(
-        "logs.put_log_events", lambda **its: world.hub.after(seconds, lambda: put(**its)) or {}
+        "logs.put_log_events",
+        lambda **request: world.hub.after(seconds, lambda: put(**request)) or {},
     )
 
 
-@pytest.mark.parametrize("first", [True, False])
-@pytest.mark.parametrize(("hook", "pause"), [(FIRST, TRAFFIC), (LAST, HANDOVER)])
-def test_of_two_answers_within_seconds_the_second_does_nothing(world, hook, pause, first):
-    waiting(world, hook)
-    lagging(world, 5)
-    functions.evidence().write(DEPLOYMENT, answered(pause, approved=first, who="ada"))
+@pytest.mark.parametrize("first_approved", [True, False])
+@pytest.mark.parametrize(("hook", "pause"), [(TEST_TRAFFIC_HOOK, TRAFFIC), (LAST_HOOK, HANDOVER)])
+def test_an_opposite_decision_is_rejected_even_if_the_first_is_not_readable_yet(
+    world, hook, pause, first_approved
+):
+    deploy_until_approval(world, hook)
+    delay_logs(world, seconds=5)
+    functions.evidence().write(DEPLOYMENT, answered(pause, approved=first_approved, who="ada"))
     with pytest.raises(InvalidRequest, match="ada"):
-        decide(not first, "bob")
-    assert world.heard == ""
+        submit_decision(approved=not first_approved, who="bob")
+    assert world.reported_status == ""
     assert world.handovers == {}
 
 
-def test_an_answer_that_cannot_be_read_back_does_not_count_yet(world):
-    waiting(world, FIRST)
-    lagging(world, 90)
+def test_a_decision_takes_effect_only_once_it_can_be_read_back_from_the_log(world):
+    """Ada's command gives up after 60 seconds. Bob's retry finds her decision and delivers it."""
+    deploy_until_approval(world, TEST_TRAFFIC_HOOK)
+    delay_logs(world, seconds=90)
     began = world.hub.now
     with pytest.raises(Transient):
-        decide(False)
+        submit_decision(approved=False)
     assert world.hub.now - began == pytest.approx(60)
-    assert world.heard == ""
-    assert "ada" in decide(False, "bob")[1].reason
-    assert world.heard == "Failed"
+    assert world.reported_status == ""
+    assert "ada" in submit_decision(approved=False, who="bob")[1].reason
+    assert world.reported_status == "Failed"
 
 
-def test_an_approval_of_the_traffic_is_none_of_the_handover(world):
-    waiting(world, FIRST)
+def test_approving_the_traffic_shift_does_not_approve_the_handover(world):
+    deploy_until_approval(world, TEST_TRAFFIC_HOOK)
     with pytest.raises(InvalidRequest):
-        decide(True, "ada", HANDOVER)
-    decide(True)
-    world.reach(LAST)
-    world.hook()
-    decide(True, "bob", TRAFFIC)  # who read the message late
+        submit_decision(HANDOVER, approved=True)
+    submit_decision(approved=True)
+    world.reach(LAST_HOOK)
+    world.invoke_hook()
+    submit_decision(TRAFFIC, approved=True, who="bob")  # Bob responds late to the first request
     assert world.handovers == {}
-    assert decide(True, "bob")[0] == HANDOVER
+    assert submit_decision(approved=True, who="bob")[0] == HANDOVER
     assert [*world.handovers] == ["green"]
 
 
-def test_a_late_approval_starts_no_handover_even_if_no_poll_has_stopped_the_deployment(world):
-    waiting(world, LAST)
+def test_after_fifteen_minutes_the_handover_can_be_rejected_but_not_approved(world):
+    """This is true even though no poll has noticed the timeout yet."""
+    deploy_until_approval(world, LAST_HOOK)
     world.sleep(15 * 60 + 1)
     with pytest.raises(InvalidRequest, match="15 minutes"):
-        decide(True)
-    decide(False)
-    assert world.heard == "Failed"
+        submit_decision(approved=True)
+    submit_decision(approved=False)
+    assert world.reported_status == "Failed"
     assert world.handovers == {}
 
 
-def test_the_command_in_the_message_starts_what_the_hook_would_have_started(world, monkeypatch):
-    """The command has no function's environment that names the state machine."""
+def test_the_approve_command_in_the_notification_starts_the_same_handover_as_the_hook(
+    world, monkeypatch
+):
+    """The CLI has to derive the state machine's ARN, which the hook gets from its environment."""
     monkeypatch.setattr(Account, "client", lambda _, name: functions.client(name))
     monkeypatch.setattr(
-        Account, "arn", lambda _, of, what: f"arn:aws:{of}:us-east-1:{ACCOUNT}:{what}"
+        Account,
+        "arn",
+        lambda _, service, resource: f"arn:aws:{service}:us-east-1:{ACCOUNT}:{resource}",
     )
-    waiting(world, LAST)
+    deploy_until_approval(world, LAST_HOOK)
     options = ["--config", str(ETCD.configuration), "--region", "us-east-1"]
-    assert main([*command(world.messages[0], "approve"), *options]) == 0
-    world.hook()
-    by_the_command, by_the_hook = world.asked("start_execution")
+    assert main([*extract_command(world.messages[0], "approve"), *options]) == 0
+    world.invoke_hook()
+    by_the_command, by_the_hook = world.list_calls("start_execution")
     assert by_the_command == by_the_hook
 
 
-def command(message, verb):
-    (line,) = (one.strip() for one in message.splitlines() if f"quorumshift {verb}" in one)
+def extract_command(message, verb):
+    (line,) = (text.strip() for text in message.splitlines() if f"quorumshift {verb}" in text)
     return line.partition("  ")[0].split()[1:]
 
 
 @pytest.mark.parametrize("deployment", ["NCWGC2ZR-taawPAY", "-CWGC2ZR_taawPAY"])
 @pytest.mark.parametrize("verb", ["approve", "reject"])
-def test_the_commands_of_the_message_work_with_any_id(verb, deployment):
-    """ECS's ids are random, and have hyphens."""
+def test_the_commands_in_the_notification_parse_even_if_the_id_starts_with_a_hyphen(
+    verb, deployment
+):
+    """ECS deployment IDs are random. An irreversible (``final``) deployment gets different text."""
     message = handover_approval_wanted("shop", deployment, "", final=False).message
-    options = parser(verb).parse_args(command(message, verb))
+    options = parser(verb).parse_args(extract_command(message, verb))
     assert options.deployment == deployment
     assert options.at == HANDOVER.name
     assert message != handover_approval_wanted("shop", deployment, "", final=True).message

@@ -1,4 +1,5 @@
-"""The states of ``deploy``, one at a time. ``tests/workflows`` has whole runs."""
+"""The handlers of the ``deploy`` state machine, one at a time. ``tests/workflows`` has full
+runs."""
 
 from __future__ import annotations
 
@@ -25,39 +26,45 @@ from tests.adapters.aws.api import refusal
 from tests.crash.scripted import B1, B2, B3, BLUE, DENIED, DEPLOYMENT, G1, IMAGE
 from tests.crash.source import SOURCE
 from tests.sample import DEFINITION, DIGEST, EXECUTION, REPOSITORY
-from tests.tasks.conftest import BY_ECS
+from tests.tasks.conftest import ECS_ENGINE
+from tests.tasks.stubs import stub_revision
 from tests.usecases.recovery import MemorySnapshots
 
-OLD, NEW = f"{DEFINITION}11", f"{DEFINITION}12"
+OLD_REVISION, NEW_REVISION = f"{DEFINITION}11", f"{DEFINITION}12"
 
 
-def register(world, **request):
+def register_revision(world, **request):
     world.validate(**request)
-    return world.enter("RegisterTaskDefinition")
+    return world.run_state("RegisterTaskDefinition")
 
 
-def revision_is(world, *containers, status="ACTIVE"):
-    revision = {"taskDefinitionArn": OLD, "family": "sample", "status": status}
-    revision["containerDefinitions"] = [*containers]
-    world.answer("ecs.describe_task_definition", {"taskDefinition": revision})
-
-
-def test_a_long_deadline_polls_slower_to_stay_within_the_history(world):
+def test_a_long_deadline_slows_polling_to_stay_within_the_step_functions_history_limit(world):
+    """The deadline is five days, and applies to both the deployment and its rollback. The
+    configured interval is 30 seconds."""
     for minutes in range(7200, 7210):  # so that rounding hides nothing
         world.configure(deadline_minutes=minutes)
         timing = world.validate()["timing"]
         assert timing["pollSeconds"] == pace(30, ((minutes * 60, EVENTS_PER_POLL),) * 2) > 30
 
 
-def test_a_build_counts_for_the_history_as_well(world):
+def test_building_from_source_slows_polling_further_to_stay_within_the_history_limit(world):
+    """At 208 minutes, polling every 5 seconds already needs too many Step Functions events."""
     world.configure(poll_seconds=5, deadline_minutes=208)
-    plain, built = (world.validate(**asked)["timing"] for asked in ({}, {"source": SOURCE}))
-    assert 5 < plain["pollSeconds"] < built["pollSeconds"] == built["buildPollSeconds"]
+    without_build, with_build = (
+        world.validate(**fields)["timing"] for fields in ({}, {"source": SOURCE})
+    )
+    assert (
+        5
+        < without_build["pollSeconds"]
+        < with_build["pollSeconds"]
+        == with_build["buildPollSeconds"]
+    )
 
 
-@BY_ECS
-def test_a_deployment_that_would_pass_its_deadline_is_refused(world):
-    """It would be rolled back after hours, when most users are on green."""
+@ECS_ENGINE
+def test_a_traffic_shift_that_would_outlast_the_deadline_is_rejected(world):
+    """Nine 20-minute steps take 180 minutes. The deadline leaves 95, less the bake time and the
+    time for metric checks."""
     world.configure(deadline_minutes=100)
     world.validate(deploymentConfig="linear:10%/10m")
     with pytest.raises(InvalidRequest, match=r"180 minutes, .* 95"):
@@ -68,12 +75,12 @@ def test_a_deployment_that_would_pass_its_deadline_is_refused(world):
         world.validate(deploymentConfig="linear:10%/10m")
 
 
-def test_nothing_new_is_deployed_in_a_freeze(world):
-    """It is Friday, 08:00 in UTC and 17:00 in Tokyo."""
+def test_a_freeze_blocks_new_versions_but_allows_rollbacks_and_overrides(world):
+    """The simulated time is Friday 08:00 UTC, which is 17:00 in Tokyo."""
     world.configure(freezes="Fri 16:00 - Sat 06:00; 2030-01-01 - 2030-01-02")
     assert "skipped" not in world.validate(whenBusy="skip")
     world.configure(freeze_time_zone="Asia/Tokyo")
-    for when_busy in ("fail", "replace"):  # so what is under way is not stopped for nothing
+    for when_busy in ("fail", "replace"):  # "replace" must fail before it stops anything
         with pytest.raises(DeploymentsFrozen, match="2027-01-16 06:00"):
             world.validate(image="v2", whenBusy=when_busy)
     assert "skipped" in world.validate(whenBusy="skip")
@@ -81,25 +88,35 @@ def test_nothing_new_is_deployed_in_a_freeze(world):
     assert "skipped" not in world.validate(image="v2", overrideFreeze="a fix")
 
 
-@pytest.mark.parametrize("asked", [{}, {"image": "v2"}])
-def test_the_image_that_serves_deploys_the_live_revision(world, asked):
+@pytest.mark.parametrize(
+    "fields", [{}, {"image": "v2"}], ids=["no image", "tag of the running image"]
+)
+def test_requesting_the_running_image_reuses_the_running_revision(world, fields):
     image = f"{REPOSITORY}@{DIGEST}"
-    assert register(world, **asked) == {"from": OLD, "to": OLD, "image": image, "registered": False}
+    assert register_revision(world, **fields) == {
+        "from": OLD_REVISION,
+        "to": OLD_REVISION,
+        "image": image,
+        "registered": False,
+    }
 
 
-def test_another_image_is_registered_once(world):
-    found = [register(world, image=IMAGE) for _ in range(2)]
-    assert [(one["to"], one["registered"]) for one in found] == [(NEW, True), (NEW, False)]
+def test_requesting_a_new_image_twice_registers_one_revision(world):
+    results = [register_revision(world, image=IMAGE) for _ in range(2)]
+    assert [(result["to"], result["registered"]) for result in results] == [
+        (NEW_REVISION, True),
+        (NEW_REVISION, False),
+    ]
 
 
 @pytest.mark.parametrize("image", ["nginx", "nginx:1.27", f"ghcr.io/o/r@{DIGEST}"])
-def test_a_serving_image_from_elsewhere_is_refused(world, image):
-    revision_is(world, {"name": "app", "image": image})
+def test_redeploying_an_image_from_outside_the_configured_repository_is_rejected(world, image):
+    stub_revision(world, {"name": "app", "image": image})
     with pytest.raises(InvalidRequest, match="image"):
-        register(world)
+        register_revision(world)
 
 
-@pytest.mark.parametrize("asked", [{}, {"image": "v2"}, {"taskDefinition": "sample:11"}])
+@pytest.mark.parametrize("fields", [{}, {"image": "v2"}, {"taskDefinition": "sample:11"}])
 @pytest.mark.parametrize(
     ("settings", "name", "value"),
     [
@@ -107,19 +124,21 @@ def test_a_serving_image_from_elsewhere_is_refused(world, image):
         ({"raft_waits_with": "JOIN=when=told"}, "JOIN", "when=told"),
     ],
 )
-def test_a_revision_whose_nodes_would_vote_by_themselves_is_refused(
-    world, asked, settings, name, value
+def test_a_revision_is_rejected_unless_its_app_container_waits_to_be_promoted(
+    world, fields, settings, name, value
 ):
+    """Without this variable, new nodes would make themselves voters. Setting it on a sidecar
+    doesn't count, and the error mustn't reveal a wrong value, which could be a secret."""
     world.configure(**settings)
     container = {"name": "app", "image": f"{REPOSITORY}@{DIGEST}"}
-    waits = {"environment": [{"name": name, "value": value}]}
+    with_variable = {"environment": [{"name": name, "value": value}]}
     for wrong in ({"image": "to-be-copied"}, {"environment": [{"name": name, "value": "hunter2"}]}):
-        revision_is(world, {"name": "sidecar", **waits}, container | wrong)
+        stub_revision(world, {"name": "sidecar", **with_variable}, container | wrong)
         with pytest.raises(InvalidRequest, match=f"{name}={value}") as caught:
-            register(world, **asked)
+            register_revision(world, **fields)
         assert "hunter2" not in str(caught.value)
-    revision_is(world, container | waits)
-    assert register(world, **asked)["to"] == OLD
+    stub_revision(world, container | with_variable)
+    assert register_revision(world, **fields)["to"] == OLD_REVISION
 
 
 @pytest.mark.parametrize("irreversible", [False, True])
@@ -130,73 +149,82 @@ def test_an_old_revision_is_deployed_unless_an_irreversible_one_came_after_it(wo
     world.service.primary = world.deployment.green
     if irreversible:
         with pytest.raises(InvalidRequest, match="irreversible"):
-            register(world, taskDefinition="sample:11")
+            register_revision(world, taskDefinition="sample:11")
     else:
-        assert register(world, taskDefinition="sample:11")["to"] == OLD
+        assert register_revision(world, taskDefinition="sample:11")["to"] == OLD_REVISION
 
 
-def lag(world):
+def make_third_voter_lag(world):
     cluster = world.cluster
     cluster.log += [*[("key", "value")] * 50_000, cluster.config()]
     cluster.nodes["1"].applied = cluster.nodes["2"].applied = len(cluster.log)
 
 
 @pytest.mark.parametrize(
-    "spoil",
+    "break_cluster",
     [
-        pytest.param(lambda w: w.lose(*BLUE), id="no-task"),
-        pytest.param(lambda w: w.lose(B3), id="no-tolerance"),
-        pytest.param(lambda w: w.lose(B2, B3), id="no-quorum"),
-        pytest.param(lambda w: w.silence(*BLUE), id="nobody-answers"),
+        pytest.param(lambda world: world.lose(*BLUE), id="no-task"),
+        pytest.param(lambda world: world.lose(B3), id="no-tolerance"),
+        pytest.param(lambda world: world.lose(B2, B3), id="no-quorum"),
+        pytest.param(lambda world: world.silence(*BLUE), id="nobody-answers"),
         pytest.param(
-            lambda w: vars(w.cluster).update(leader=None, _election_at=1e10), id="no-leader"
+            lambda world: vars(world.cluster).update(leader=None, _election_at=1e10), id="no-leader"
         ),
-        pytest.param(lag, id="a-voter-far-behind"),
-        pytest.param(lambda w: w.raft.remove("3", BLUE), id="too-few-voters"),
+        pytest.param(make_third_voter_lag, id="a-voter-far-behind"),
+        pytest.param(lambda world: world.raft.remove("3", BLUE), id="too-few-voters"),
     ],
 )
-def test_only_a_healthy_cluster_is_verified(world, spoil):
+def test_verify_raft_passes_a_healthy_cluster_and_rejects_an_unhealthy_one(world, break_cluster):
     world.validate()
-    found = world.enter("VerifyRaft")
-    assert found["decision"] == "proceed"
-    assert found["evidence"]["voters"] == [*BLUE]
-    spoil(world)
+    result = world.run_state("VerifyRaft")
+    assert result["decision"] == "proceed"
+    assert result["evidence"]["voters"] == [*BLUE]
+    break_cluster(world)
     with pytest.raises((ClusterUnsafe, ClusterUnsettled)):
-        world.enter("VerifyRaft")
+        world.run_state("VerifyRaft")
 
 
-@pytest.mark.parametrize("silent", [(B3,), BLUE])
-def test_an_unhealthy_cluster_is_put_down_to_the_deployment_under_way(world, silent):
+@pytest.mark.parametrize("unresponsive", [(B3,), BLUE], ids=["one node", "all nodes"])
+def test_verify_raft_reports_the_active_deployment_instead_of_unresponsive_nodes(
+    world, unresponsive
+):
     world.deploy()
-    world.silence(*silent)
+    world.silence(*unresponsive)
     with pytest.raises(DeploymentActive, match=DEPLOYMENT):
-        world.enter("VerifyRaft")
+        world.run_state("VerifyRaft")
 
 
-@pytest.mark.parametrize("ignore", [True, False])
-def test_a_deployment_is_created_once_and_as_it_was_asked_for(world, ignore):
-    shape = "CodeDeployDefault.ECSAllAtOnce"
-    more = {"taskDefinition": "sample:11", "ignoreAlarms": True} if ignore else {"image": IMAGE}
-    to = register(world, deploymentConfig=shape, description="new menu", **more)["to"]
+@pytest.mark.parametrize("ignore_alarms", [True, False])
+def test_create_deployment_applies_the_request_and_a_retry_adopts_the_same_deployment(
+    world, ignore_alarms
+):
+    """The *mark* in the description identifies the execution and its two revisions."""
+    config_name = "CodeDeployDefault.ECSAllAtOnce"
+    fields = (
+        {"taskDefinition": "sample:11", "ignoreAlarms": True} if ignore_alarms else {"image": IMAGE}
+    )
+    revision = register_revision(
+        world, deploymentConfig=config_name, description="new menu", **fields
+    )["to"]
     created = {"id": DEPLOYMENT, "adopted": False, "scalingSuspended": True}
-    assert world.enter("CreateDeployment") == created
-    assert world.enter("CreateDeployment")["adopted"]
-    (asked,) = world.asked("create_deployment")
-    assert asked["deploymentConfigName"] == shape
-    assert world.deployment.revision == to
-    assert asked["description"].startswith("new menu")
-    assert read_mark(asked["description"]) == mark_for(EXECUTION["id"], to, OLD)
-    assert world.deployment.ignores_alarms is ignore
+    assert world.run_state("CreateDeployment") == created
+    assert world.run_state("CreateDeployment")["adopted"]
+    (call,) = world.list_calls("create_deployment")
+    assert call["deploymentConfigName"] == config_name
+    assert world.deployment.revision == revision
+    assert call["description"].startswith("new menu")
+    assert read_mark(call["description"]) == mark_for(EXECUTION["id"], revision, OLD_REVISION)
+    assert world.deployment.ignores_alarms is ignore_alarms
 
 
 def test_no_deployment_is_created_while_an_earlier_one_moves_votes(world):
-    register(world)
+    register_revision(world)
     world.machines.start("handover", "d-0-blue-1", "{}")
     with pytest.raises(DeploymentActive):
-        world.enter("CreateDeployment")
+        world.run_state("CreateDeployment")
 
 
-def test_the_mark_has_what_the_service_requires(world):
+def test_the_deployments_description_records_the_irreversible_and_approval_settings(world):
     world.configure(irreversible=True, approve=("before-handover",))
     world.deploy("BeforeInstall")
     mark = read_mark(world.deployment.description)
@@ -204,54 +232,60 @@ def test_the_mark_has_what_the_service_requires(world):
     assert mark.approve == ("before-handover",)
 
 
-def test_only_the_configured_cluster_service_and_group_are_addressed(world):
-    """An account has others, which may be listed first. The world answers no such list."""
+def test_aws_calls_use_only_the_configured_cluster_service_and_deployment_group(world):
+    """An account can contain other services, so the handlers must never pick one from a list."""
     world.configure(cluster="c", service="s", application="a", deployment_group="g")
-    register(world, image=IMAGE)
+    register_revision(world, image=IMAGE)
     for state in ("VerifyRaft", "CreateDeployment", "PollDeployment"):
-        world.enter(state)
-    ours = {"cluster": "c", "services": ["s"], "serviceName": "s", "ResourceId": "service/c/s"}
-    ours |= {"applicationName": "a", "deploymentGroupName": "g"}
-    for key, name in ours.items():
-        assert {str(given[key]) for _, given in world.made if key in given} == {str(name)}
+        world.run_state(state)
+    expected = {"cluster": "c", "services": ["s"], "serviceName": "s", "ResourceId": "service/c/s"}
+    expected |= {"applicationName": "a", "deploymentGroupName": "g"}
+    for key, name in expected.items():
+        assert {str(arguments[key]) for _, arguments in world.aws_calls if key in arguments} == {
+            str(name)
+        }
 
 
-def test_a_poll_prints_metrics_only_of_what_it_has_seen(world, capsys):
+def test_a_failed_poll_logs_the_error_and_emits_no_metrics(world, capsys):
+    """``_aws`` identifies a line in CloudWatch's embedded metric format."""
     world.deploy()
-    world.enter("PollDeployment")
+    world.run_state("PollDeployment")
     assert "_aws" in json.loads(capsys.readouterr().out)
     world.answer("codedeploy.get_deployment", Transient("down"))
-    world.enter("PollDeployment")
+    world.run_state("PollDeployment")
     logged = json.loads(capsys.readouterr().out)
     assert logged.keys() == {"level", "message", "execution", "deployment"}
     assert logged["message"] == "Could not poll the deployment: down"
 
 
-def test_a_second_stop_changes_nothing(world):
+def test_stopping_a_deployment_twice_calls_codedeploy_once(world):
     world.deploy()
-    assert [world.enter("StopDeployment")["wasRunning"] for _ in range(2)] == [True, False]
+    assert [world.run_state("StopDeployment")["wasRunning"] for _ in range(2)] == [True, False]
     assert world.deployment.status == "Stopped"
-    assert len(world.asked("stop_deployment")) == 1
+    assert len(world.list_calls("stop_deployment")) == 1
 
 
-def test_a_member_that_outlives_its_task_is_found(world):
+def test_verify_outcome_fails_if_a_member_is_not_one_of_the_serving_tasks(world):
+    """G1 has joined the cluster, but the blue tasks are still the ones that serve."""
     world.deploy()
     world.admit(G1)
     world.succeed()
     with pytest.raises(ClusterUnsafe, match=G1):
-        world.enter("VerifyOutcome")
+        world.run_state("VerifyOutcome")
 
 
-def failed(world, error, **known):
-    """What ``NotifyFailed`` makes of an execution that knows no more than this."""
-    failure = {"Error": error, "Cause": json.dumps({"errorMessage": "so it is"})}
-    return world.call("NotifyFailed", {"execution": EXECUTION, "failure": failure, **known})
+def run_notify_failed(world, error, **execution_data):
+    """Run ``NotifyFailed`` for an execution that failed with ``error``."""
+    failure = {"Error": error, "Cause": json.dumps({"errorMessage": "the original error"})}
+    return world.call(
+        "NotifyFailed", {"execution": EXECUTION, "failure": failure, **execution_data}
+    )
 
 
 def test_a_failure_leaves_the_deployment_of_another_execution_alone(world):
-    world.engine.create("[quorumshift ffffffffffff r12]", OLD, ignores_alarms=False)
+    world.engine.create("[quorumshift ffffffffffff r12]", OLD_REVISION, ignores_alarms=False)
     world.lock(B1)
-    assert not failed(world, "DeploymentActive")["touched"]
+    assert not run_notify_failed(world, "DeploymentActive")["touched"]
     assert world.locked == {B1}
     assert world.deployment.stopped is False
 
@@ -265,62 +299,82 @@ def test_a_failure_leaves_the_deployment_of_another_execution_alone(world):
         ("DeploymentRefused", False),
     ],
 )
-def test_a_deployment_that_may_still_appear_is_waited_for_and_stopped(world, error, stops):
+def test_after_an_ambiguous_error_cleanup_waits_for_the_deployment_and_stops_it(
+    world, error, stops
+):
+    """CodeDeploy lists the deployment 40 seconds late. ``DeploymentRefused`` means that none was
+    created, so there is nothing to wait for."""
     world.deploy()
-    world.hub.after(40, world.answer("codedeploy.list_deployments", {"deployments": []}))
-    assert failed(world, error, verification={})["touched"] is world.deployment.stopped is stops
+    restore = world.answer("codedeploy.list_deployments", {"deployments": []})
+    world.hub.after(40, restore)
+    assert run_notify_failed(world, error, verification={})["touched"] is stops
+    assert world.deployment.stopped is stops
 
 
-def test_what_aws_does_not_list_is_stopped_if_the_execution_knows_it(world):
+def test_cleanup_stops_an_unlisted_deployment_only_if_the_execution_has_its_id(world):
     world.deploy()
     world.answer("codedeploy.list_deployments", {"deployments": []})
-    assert not failed(world, "States.Timeout", verification={})["touched"]
-    assert failed(world, "States.Timeout", deployment={"id": DEPLOYMENT})["touched"]
+    assert not run_notify_failed(world, "States.Timeout", verification={})["touched"]
+    assert run_notify_failed(world, "States.Timeout", deployment={"id": DEPLOYMENT})["touched"]
     assert world.deployment.stopped
 
 
-def test_the_cause_names_all_that_failed_after_it(world):
+def test_the_cause_includes_the_original_error_and_each_error_during_cleanup(world):
     world.answer("codedeploy.list_deployments", DENIED)
     world.answer("sns.publish", refusal("NotFoundException", status=404))
-    cause = failed(world, "InvalidRequest")["cause"]
-    assert all(part in cause for part in ("so it is", "AccessDenied", "NotFoundException"))
+    cause = run_notify_failed(world, "InvalidRequest")["cause"]
+    assert all(
+        part in cause for part in ("the original error", "AccessDenied", "NotFoundException")
+    )
 
 
 @pytest.fixture
-def saved(world):
-    """The bucket. A snapshot says whose it is, and how long it may take."""
+def saved_snapshots(world):
+    """The bucket's contents. Each fake snapshot contains its node's address and its timeout."""
     world.configure(snapshots="kept")
     nodes = SimpleNamespace(snapshot=lambda address, seconds: [f"{address} {seconds:g}".encode()])
-    w, bucket = wiring(), MemorySnapshots()
-    w.snapshots = Snapshots(w.observer, nodes, bucket, w.policy)
+    services = wiring()
+    bucket = MemorySnapshots()
+    services.snapshots = Snapshots(services.observer, nodes, bucket, services.policy)
     return bucket.saved
 
 
-@pytest.mark.parametrize(("asked", "whose"), [({}, B1), ({"address": B3}, B3)])
-def test_the_leader_or_the_named_voter_is_saved_with_time_to_clean_up(world, saved, asked, whose):
-    result = world.call("SaveSnapshot", {"execution": EXECUTION, **asked}, seconds=900)
-    data = f"{whose} 870".encode()
+@pytest.mark.parametrize(
+    ("fields", "address"),
+    [
+        pytest.param({}, B1, id="leader by default"),
+        pytest.param({"address": B3}, B3, id="requested voter"),
+    ],
+)
+def test_a_snapshot_comes_from_the_requested_voter_or_else_the_leader(
+    world, saved_snapshots, fields, address
+):
+    """Its timeout is 870 of the function's 900 seconds, which leaves time to clean up."""
+    result = world.call("SaveSnapshot", {"execution": EXECUTION, **fields}, seconds=900)
+    data = f"{address} 870".encode()
     assert result == {"location": "2026-11-22/one.db", "bytes": len(data)}
-    assert saved == {result["location"]: data}
+    assert saved_snapshots == {result["location"]: data}
 
 
-@pytest.mark.parametrize("asked", [{}, {"address": G1}])
-def test_nobody_else_is_saved_instead(world, saved, asked):
+@pytest.mark.parametrize(
+    "fields", [{}, {"address": G1}], ids=["the leader is lost", "the requested node is not a voter"]
+)
+def test_a_snapshot_fails_instead_of_falling_back_to_another_node(world, saved_snapshots, fields):
     world.lose(B1)
     with pytest.raises(Transient):
-        world.call("SaveSnapshot", {"execution": EXECUTION, **asked}, seconds=900)
-    assert saved == {}
+        world.call("SaveSnapshot", {"execution": EXECUTION, **fields}, seconds=900)
+    assert saved_snapshots == {}
 
 
-def test_without_a_commit_nothing_is_built(world):
+def test_start_build_rejects_a_request_without_a_source_commit(world):
     world.validate()
     with pytest.raises(InvalidRequest, match="source"):
-        world.enter("StartBuild")
+        world.run_state("StartBuild")
 
 
 def test_the_appspec_names_the_function_of_every_hook(world):
-    register(world)
-    world.enter("CreateDeployment")
-    (asked,) = world.asked("create_deployment")
-    hooks = json.loads(asked["revision"]["appSpecContent"]["content"])["Hooks"]
+    register_revision(world)
+    world.run_state("CreateDeployment")
+    (call,) = world.list_calls("create_deployment")
+    hooks = json.loads(call["revision"]["appSpecContent"]["content"])["Hooks"]
     assert hooks == [{hook: Names("sample").function(hook)} for hook in HOOKS]

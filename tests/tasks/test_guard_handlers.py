@@ -11,7 +11,7 @@ from tests.engines.rolling.saving import saving
 from tests.engines.rolling.terminal import terminal
 
 
-def invoke(guard, module, event):
+def invoke_handler(guard, module, event):
     """Call a handler that the simulation has no function for, and return its result."""
     world = guard.world
 
@@ -27,10 +27,20 @@ def invoke(guard, module, event):
 
 
 def test_make_room_rolls_back_the_deployment_that_a_request_replaces():
+    """A second request, with ``whenBusy: replace``, arrives after 30 seconds.
+
+    The service stops each task before starting its replacement, and has no bake time. ``ends``
+    returns each execution's final state.
+    """
     assert ends("stop-first,unbaked", "replace@30") == ["RolledBack", "Deployed"]
 
 
 def test_notify_failed_ends_a_deployment_that_starts_during_a_freeze():
+    """``closed@0+120`` is a deployment freeze during the first 120 seconds.
+
+    The service may double its tasks during a deployment, and has no bake time. ``ends`` returns
+    each execution's final state.
+    """
     assert ends("double,unbaked", "closed@0+120") == ["Failed"]
 
 
@@ -42,24 +52,25 @@ def test_save_snapshot_uploads_the_daily_snapshot(tmp_path):
 
 def test_recover_plans_nothing_for_a_healthy_cluster(tmp_path):
     with terminal("double", tmp_path) as guard:
-        assert invoke(guard, recover, {})["plan"]["decision"] == "nothing"
+        assert invoke_handler(guard, recover, {})["plan"]["decision"] == "nothing"
 
 
 @pytest.mark.parametrize(
     ("stack_status", "released"),
     [("DELETE_IN_PROGRESS", 3), ("UPDATE_COMPLETE_CLEANUP_IN_PROGRESS", 0)],
 )
-def test_locks_are_released_only_with_the_whole_stack(
+def test_locks_are_released_when_the_stack_is_deleted_but_not_during_a_stack_update(
     stack_status, released, tmp_path, monkeypatch
 ):
+    """CloudFormation sends the custom resource a Delete request in both cases."""
     failures = []
     monkeypatch.setattr(
-        release_locks.custom_resource, "answer", lambda _, why: failures.append(why)
+        release_locks.custom_resource, "answer", lambda _, reason: failures.append(reason)
     )
     with terminal("static", tmp_path) as guard:
         stacks = {"Stacks": [{"StackStatus": stack_status}]}
         guard.world.aws.operations["cloudformation"] = {"describe_stacks": lambda **_: stacks}
-        result = invoke(guard, release_locks, {"RequestType": "Delete", "StackId": "stack"})
+        result = invoke_handler(guard, release_locks, {"RequestType": "Delete", "StackId": "stack"})
         assert failures == [""]
         assert len(result["released"]) == released
         assert guard.run(0, "status").count("locked until") == 3 - released

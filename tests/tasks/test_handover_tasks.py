@@ -1,4 +1,4 @@
-"""The states of ``handover`` where whole runs seldom come. The matrix has the usual paths."""
+"""Unusual paths through the ``handover`` state machine. The crash matrix covers the usual ones."""
 
 from __future__ import annotations
 
@@ -16,198 +16,212 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import HandoverInput
 from tasks.wiring import evidence
 from tests.crash.scripted import B1, B2, BLUE, DEPLOYMENT, DOWN, GREEN
-from tests.tasks.conftest import BY_ECS, ENGINES
+from tests.tasks.conftest import BOTH_ENGINES, ECS_ENGINE
 
-DIED = {"Error": "MissingResource", "Cause": json.dumps({"errorMessage": "no service"})}
+FUNCTION_ERROR = {"Error": "MissingResource", "Cause": json.dumps({"errorMessage": "no service"})}
 
 
-def started(world, **changed):
-    """The input of the handover that the last hook starts."""
+def start_handover(world, **overrides):
+    """Let the last hook start a handover. Apply ``overrides`` to its input, and return the
+    input."""
     world.deploy()
-    world.hook(hookDetails={"waited": 300})
-    one = world.handovers["green"]
-    one.given = json.dumps(json.loads(one.given) | changed)
-    return json.loads(one.given)
+    world.invoke_hook(hookDetails={"waited": 300})
+    execution = world.handovers["green"]
+    execution.given = json.dumps(json.loads(execution.given) | overrides)
+    return json.loads(execution.given)
 
 
-@pytest.mark.parametrize("between", [True, False])
-def test_the_commands_read_what_observe_returns(world, between):
-    asked = started(world)
-    result = world.call("Observe", {} if between else asked)
-    look = parse_cluster_state(result | {"ofANewerFunction": [1]})
-    assert to_json(look) == result
-    assert look.busy == (DEPLOYMENT if between else "")
+@pytest.mark.parametrize("outside_handover", [True, False])
+def test_the_cli_parses_the_result_of_observe_and_ignores_unknown_fields(world, outside_handover):
+    """``busy`` reports the active deployment, unless the caller is that deployment's handover."""
+    handover_input = start_handover(world)
+    result = world.call("Observe", {} if outside_handover else handover_input)
+    cluster_state = parse_cluster_state(result | {"ofANewerFunction": [1]})
+    assert to_json(cluster_state) == result
+    assert cluster_state.busy == (DEPLOYMENT if outside_handover else "")
 
 
 @pytest.mark.parametrize(
-    "asked",
+    "handover_input",
     [HandoverInput("d-1", "h-1", Colour.GREEN), HandoverInput(goal=Colour.BLUE), HandoverInput()],
 )
-def test_the_input_survives_json(asked):
-    assert HandoverInput.read(json.loads(asked.text()) | {"ofANewerWriter": 1}) == asked
+def test_the_handover_input_survives_a_json_round_trip_and_ignores_unknown_fields(handover_input):
+    assert (
+        HandoverInput.read(json.loads(handover_input.text()) | {"ofANewerWriter": 1})
+        == handover_input
+    )
 
 
 @pytest.mark.parametrize("goal", ["red", 1, ["green"], None])
-def test_an_unknown_goal_is_refused_and_codedeploy_still_gets_an_answer(world, goal):
-    started(world, goal=goal)
-    assert world.hand_over().ended.error == "ValueError"
-    assert world.heard == "Failed"
+def test_an_invalid_goal_fails_the_handover_and_reports_the_failure_to_codedeploy(world, goal):
+    start_handover(world, goal=goal)
+    assert world.run_handover().ended.error == "ValueError"
+    assert world.reported_status == "Failed"
 
 
-def test_the_votes_go_there_and_back_as_the_benchmark_asks(world):
-    """Its deployment runs all the time."""
-    started(world)
-    for goal, voters, end in (
+def test_the_benchmarks_inputs_move_the_votes_to_green_and_back_within_one_deployment(world):
+    """Each handover is interrupted before it would complete the hook and end the deployment."""
+    start_handover(world)
+    for goal, voters, stop_before in (
         (Colour.GREEN, GREEN, "AnswerSucceeded"),
         (Colour.BLUE, BLUE, "Conclude"),
     ):
         world.handovers["green"].given = executions.asked(DEPLOYMENT, goal).text()
-        assert world.hand_over(until=end).data["plan"]["decision"] == "done"
+        assert world.run_handover(until=stop_before).data["plan"]["decision"] == "done"
         assert world.voters == {*voters}
 
 
-def test_green_gets_the_votes_and_codedeploy_its_answer(world):
-    started(world)
-    assert world.hand_over().ended.at == "HandedOver"
-    assert world.heard == "Succeeded"
+def test_a_successful_handover_moves_the_votes_to_green_and_reports_success_to_codedeploy(world):
+    start_handover(world)
+    assert world.run_handover().ended.at == "HandedOver"
+    assert world.reported_status == "Succeeded"
     (logged,) = world.evidence
     assert logged["name"] == "AfterAllowTraffic"
     assert logged["passed"] is True
     assert logged["evidence"]["voters"] == [*GREEN]
 
 
-@ENGINES
-@pytest.mark.parametrize("joined", [(), GREEN], ids=["blue-votes", "three-and-three"])
-def test_blue_may_not_end_while_the_quorum_needs_it(world, joined):
-    asked = started(world)
-    world.admit(*joined, votes=True)
-    if joined:
+@BOTH_ENGINES
+@pytest.mark.parametrize("green_voters", [(), GREEN], ids=["blue-votes", "three-and-three"])
+def test_success_is_not_reported_while_the_quorum_still_depends_on_blue(world, green_voters):
+    """Reporting success would let the engine stop the blue tasks, even if green's node 4 leads."""
+    handover_input = start_handover(world)
+    world.admit(*green_voters, votes=True)
+    if green_voters:
         world.raft.transfer("4", BLUE)
-    assert not world.call("AnswerSucceeded", asked)["answered"]
-    assert world.heard == ""
+    assert not world.call("AnswerSucceeded", handover_input)["answered"]
+    assert world.reported_status == ""
     assert world.evidence == []
 
 
-def test_a_stop_after_the_last_step_brings_the_votes_back(world):
-    started(world)
-    state = world.hand_over(until="AnswerSucceeded").data
+def test_stopping_the_deployment_just_before_success_is_reported_returns_the_votes_to_blue(world):
+    start_handover(world)
+    state = world.run_handover(until="AnswerSucceeded").data
     world.stop()
     assert not world.call("AnswerSucceeded", state)["answered"]
-    assert world.hand_over().ended.error == "HandedBack"
+    assert world.run_handover().ended.error == "HandedBack"
     assert world.voters == {*BLUE}
     assert world.evidence[0]["consequence"], "the stop is the cause, not this failure"
-    assert world.locked == {*BLUE}, "who followed the deployment may be gone"
+    assert world.locked == {*BLUE}, "the deploy execution may no longer be there to lock them"
 
 
-@BY_ECS
+@ECS_ENGINE
 @pytest.mark.parametrize("stopped", [False, True])
-def test_after_a_slow_call_it_observes_again(world, stopped):
-    """ECS hears the answer only when the handover has ended, which is after the log."""
-    started(world)
-    state = world.hand_over(until="AnswerSucceeded").data
+def test_success_is_not_reported_if_the_deployment_is_stopped_during_a_slow_log_write(
+    world, stopped
+):
+    """The write takes 15 seconds and the stop comes after 10, so the handler has to check again."""
+    start_handover(world)
+    state = world.run_handover(until="AnswerSucceeded").data
     world.answer("logs.put_log_events", lambda **_: world.sleep(15) or DOWN)
     if stopped:
         world.hub.after(10, lambda: world.engine.stop(world.deployment))
     assert world.call("AnswerSucceeded", state)["answered"] is not stopped
 
 
-@BY_ECS
-def test_a_pass_that_ecs_never_heard_does_not_hide_the_failure(world):
-    started(world)
-    state = world.hand_over(until="AnswerSucceeded").data
+@ECS_ENGINE
+def test_a_handover_that_fails_after_logging_success_is_read_back_as_failed(world):
+    """ECS only learns the result when the handover ends, so it never saw the success."""
+    start_handover(world)
+    state = world.run_handover(until="AnswerSucceeded").data
     world.call("AnswerSucceeded", state)
-    world.call("Conclude", state | {"failure": DIED})
-    assert [one.passed for one in evidence().read(DEPLOYMENT)] == [False]
+    world.call("Conclude", state | {"failure": FUNCTION_ERROR})
+    assert [result.passed for result in evidence().read(DEPLOYMENT)] == [False]
 
 
-@BY_ECS
-def test_votes_that_go_to_blue_before_ecs_goes_on_fail_nothing(world):
-    started(world, goal="blue")
-    assert world.hand_over().status == "SUCCEEDED"
+@ECS_ENGINE
+def test_with_ecs_a_requested_handover_to_blue_succeeds_without_logging_a_failure(world):
+    start_handover(world, goal="blue")
+    assert world.run_handover().status == "SUCCEEDED"
     assert world.evidence == []
 
 
-def test_locks_stay_while_codedeploy_waits_for_the_failure(world):
-    """CodeDeploy only rolls back now. The execution of ``deploy`` sees to the locks afterwards."""
-    started(world, goal="blue")
-    world.hand_over()
-    assert world.heard == "Failed"
+def test_a_handover_to_blue_fails_the_hook_and_keeps_a_blue_quorum_locked(world):
+    """CodeDeploy's rollback only starts now. The ``deploy`` execution updates the locks
+    afterwards."""
+    start_handover(world, goal="blue")
+    world.run_handover()
+    assert world.reported_status == "Failed"
     assert world.locked == {B1, B2}
 
 
-def test_a_reverse_handover_waits_until_the_deployment_has_stopped(world):
-    started(world, goal="blue", lifecycleEventHookExecutionId="")
+def test_a_handover_back_to_blue_waits_until_the_deployment_has_stopped(world):
+    """The stop comes after 30 seconds. No hook is waiting, so CodeDeploy gets no status."""
+    start_handover(world, goal="blue", lifecycleEventHookExecutionId="")
     world.hub.after(30, lambda: world.engine.stop(world.deployment))
     began = world.hub.now
-    assert world.hand_over().ended.at == "VotesInPlace"
+    assert world.run_handover().ended.at == "VotesInPlace"
     assert world.locked == {*BLUE}
     assert world.hub.now >= began + 30
-    assert world.heard == ""
+    assert world.reported_status == ""
     assert world.evidence == []
 
 
 @pytest.mark.parametrize("goal", ["green", "blue"])
 def test_a_handover_changes_nothing_once_its_deployment_has_succeeded(world, goal):
     """CodeDeploy has stopped blue, so nobody could take the votes back."""
-    started(world, goal=goal)
+    start_handover(world, goal=goal)
     world.succeed()
-    assert world.hand_over().ended.at == "Overtaken"
+    assert world.run_handover().ended.at == "Overtaken"
     assert world.voters == {*BLUE}
     assert world.locked == set()
-    assert world.heard == ""
+    assert world.reported_status == ""
 
 
-def test_a_step_that_raft_refuses_is_returned_and_not_raised(world):
-    started(world)
+def test_a_membership_change_that_raft_keeps_rejecting_fails_the_hook_with_rafts_reason(world):
+    start_handover(world)
     world.raft.admit = Mock(side_effect=Transient("too young"))
-    assert world.hand_over().ended.at == "NotHandedOver"
-    assert world.heard == "Failed"
+    assert world.run_handover().ended.at == "NotHandedOver"
+    assert world.reported_status == "Failed"
     assert world.voters == {*BLUE}
     assert "too young" in world.evidence[0]["reason"]
 
 
-def test_a_step_is_refused_if_the_deployment_has_changed_and_only_a_refusal_is_remembered(world):
-    started(world)
-    state = world.hand_over(until="Act").data
+def test_act_refuses_a_step_after_a_stop_and_plan_remembers_refusals_but_not_crashes(world):
+    start_handover(world)
+    state = world.run_handover(until="Act").data
     world.stop()
-    act = world.call("Act", state)
-    assert DEPLOYMENT in act["refused"]
+    act_result = world.call("Act", state)
+    assert DEPLOYMENT in act_result["refused"]
     assert world.locked == set()
-    (remembered,) = world.call("Plan", state | {"act": act})["memory"]["refusals"]
-    assert remembered["why"] == act["refused"]
-    assert world.call("Plan", state | {"act": DIED}) == world.call("Plan", state)
+    (remembered,) = world.call("Plan", state | {"act": act_result})["memory"]["refusals"]
+    assert remembered["why"] == act_result["refused"]
+    assert world.call("Plan", state | {"act": FUNCTION_ERROR}) == world.call("Plan", state)
 
 
 @pytest.mark.parametrize(
-    ("turned", "failure", "error", "handed_back", "consequence"),
+    ("rollback_reason", "failure", "error", "handed_back", "consequence"),
     [
-        ("late", None, "HandedBack", True, False),
-        (f"{WAS_STOPPED}; late", None, "HandedBack", True, True),
-        (f"late; {WAS_STOPPED}", None, "HandedBack", True, False),
-        ("late", DIED, "MissingResource", False, False),  # the votes may have moved since
+        pytest.param("late", None, "HandedBack", True, False, id="late"),
+        pytest.param(f"{WAS_STOPPED}; late", None, "HandedBack", True, True, id="stopped first"),
+        pytest.param(f"late; {WAS_STOPPED}", None, "HandedBack", True, False, id="stopped later"),
+        pytest.param(
+            "late", FUNCTION_ERROR, "MissingResource", False, False, id="crashed"
+        ),  # the votes may have moved since
     ],
 )
-def test_the_conclusion_gives_the_first_cause(
-    world, turned, failure, error, handed_back, consequence
+def test_conclude_reports_the_first_cause_of_a_failed_handover(
+    world, rollback_reason, failure, error, handed_back, consequence
 ):
-    started(world, goal="blue")
-    state = world.hand_over(until="Conclude").data | ({"failure": failure} if failure else {})
-    state["plan"]["turned"] = turned
-    found = world.call("Conclude", state)
-    assert found["error"] == error
-    assert found["handedBack"] == handed_back
-    assert world.heard == "Failed"
-    assert ("no service" if failure else turned) in found["cause"]
+    """The failure is logged as a mere ``consequence`` only if the deployment was stopped first."""
+    start_handover(world, goal="blue")
+    state = world.run_handover(until="Conclude").data | ({"failure": failure} if failure else {})
+    state["plan"]["turned"] = rollback_reason
+    result = world.call("Conclude", state)
+    assert result["error"] == error
+    assert result["handedBack"] == handed_back
+    assert world.reported_status == "Failed"
+    assert ("no service" if failure else rollback_reason) in result["cause"]
     assert world.evidence[0]["consequence"] is consequence
 
 
-def test_a_blocked_reverse_handover_is_reported_once_and_keeps_its_locks(world):
-    """One blue task is gone for good."""
-    started(world)
-    world.hand_over(until="AnswerSucceeded")
+def test_a_blocked_handover_back_to_blue_notifies_once_and_keeps_the_green_voters_locked(world):
+    """Blue is down to two tasks, so it can't take all three votes back."""
+    start_handover(world)
+    world.run_handover(until="AnswerSucceeded")
     world.service.primary.wanted = 2
     world.stop()
-    ended = world.hand_over().ended
+    ended = world.run_handover().ended
     assert ended.error == "HandoverBlocked"
     assert ended.state["plan"]["decision"] == "blocked"
     assert ended.state["plan"]["reason"] in ended.cause

@@ -11,23 +11,23 @@ from quorumshift.ports.traffic import LoadSeen, Reply
 from tests.crash.scripted import B1, B2, B3, G1, G2, G3, GREEN
 from tests.sample import DEFINITION, DIGEST, REPOSITORY, SETTINGS
 
-TRIAL = "AfterAllowTestTraffic"
-LISTENER = SETTINGS.test_url
+TEST_TRAFFIC_HOOK = "AfterAllowTestTraffic"
+TEST_LISTENER = SETTINGS.test_url
 
 
-def timed(world):
-    """The answer, and how many seconds it took."""
+def time_hook(world):
+    """Invoke the hook, and return its status and how many seconds it took."""
     began = world.hub.now
-    return world.hook(), world.hub.now - began
+    return world.invoke_hook(), world.hub.now - began
 
 
-def of_each_green(*paths):
+def list_green_urls(*paths):
     return [f"http://{task}:8080{path}" for task in GREEN for path in paths]
 
 
 def test_before_install_locks_a_quorum(world):
     world.deploy("BeforeInstall")
-    assert world.hook() == "Succeeded"
+    assert world.invoke_hook() == "Succeeded"
     assert world.locked == {B1, B2}
     evidence = world.evidence[0]["evidence"]
     assert evidence["leader"] == B1
@@ -38,143 +38,168 @@ def test_before_install_locks_a_quorum(world):
 def test_an_unreachable_voter_fails_the_hook(world, hook):
     world.deploy(hook)
     world.silence(B3)
-    assert world.hook() == "Failed"
+    assert world.invoke_hook() == "Failed"
     assert world.locked == set()
     assert B3 in world.evidence[0]["reason"]
 
 
-def test_after_install_asks_every_green_task(world, site):
+def test_after_install_checks_the_health_of_every_green_task_without_waiting(world, probe):
+    """``outside`` means that a task hasn't joined the Raft cluster yet."""
     world.deploy("AfterInstall")
-    assert timed(world) == ("Succeeded", 0)
-    assert site.asked == of_each_green("/health")
+    assert time_hook(world) == ("Succeeded", 0)
+    assert probe.requests == list_green_urls("/health")
     assert world.evidence[0]["evidence"]["green"] == dict.fromkeys(GREEN, "outside")
 
 
-def test_green_that_votes_by_itself_is_refused_at_once_and_a_quorum_outlives_it(world):
-    """After the failure CodeDeploy stops green, and three of six voters are no quorum."""
+def test_green_nodes_that_vote_too_early_fail_the_hook_at_once_and_the_quorum_survives(world):
+    """CodeDeploy then tries to stop green, which would leave only three of six voters."""
     world.deploy("BeforeInstall")
-    world.hook()
+    world.invoke_hook()
     world.reach("AfterInstall")
     world.admit(*GREEN, votes=True)
-    assert timed(world) == ("Failed", 0)
+    assert time_hook(world) == ("Failed", 0)
     assert world.evidence[-1]["evidence"]["green"][G1] == "voter"
     world.sleep(60)
     assert len(world.voters) == 6
     assert world.cluster.has_quorum() is True
 
 
-@pytest.mark.parametrize("hook", ["AfterInstall", TRIAL])
-def test_an_unhealthy_task_is_waited_for_until_the_deadline(world, hook):
+@pytest.mark.parametrize("hook", ["AfterInstall", TEST_TRAFFIC_HOOK])
+def test_a_hook_waits_for_an_unhealthy_green_task_and_fails_at_the_deadline(world, hook):
     world.deploy(hook)
     world.task(G3).healthy = False
-    assert timed(world) == ("Failed", SETTINGS.policy.settle_deadline_seconds)
+    assert time_hook(world) == ("Failed", SETTINGS.policy.settle_deadline_seconds)
 
 
-@pytest.mark.parametrize("hook", ["AfterInstall", TRIAL, "BeforeAllowTraffic"])
-@pytest.mark.parametrize(("tasks", "answer"), [(0, "Failed"), (1, "Succeeded")])
-def test_green_needs_at_least_one_task(world, hook, tasks, answer):
+@pytest.mark.parametrize("hook", ["AfterInstall", TEST_TRAFFIC_HOOK, "BeforeAllowTraffic"])
+@pytest.mark.parametrize(("tasks", "hook_status"), [(0, "Failed"), (1, "Succeeded")])
+def test_a_hook_fails_unless_green_has_at_least_one_task(world, hook, tasks, hook_status):
     world.deploy(hook)
     world.service.desired = world.deployment.green.wanted = tasks
     world.service.sweep()
-    assert world.hook() == answer
+    assert world.invoke_hook() == hook_status
 
 
 @pytest.mark.parametrize(
-    ("hook", "broken"),
+    ("hook", "url"),
     [
         ("AfterInstall", f"http://{G2}:8080/health"),
-        (TRIAL, f"http://{G1}:8080/health"),  # while the listener still leads to blue
-        (TRIAL, f"http://{G3}:8080/ws"),
-        (TRIAL, f"{LISTENER}/ws"),
+        (TEST_TRAFFIC_HOOK, f"http://{G1}:8080/health"),  # while the listener still leads to blue
+        (TEST_TRAFFIC_HOOK, f"http://{G3}:8080/ws"),
+        (TEST_TRAFFIC_HOOK, f"{TEST_LISTENER}/ws"),
     ],
 )
-def test_a_request_that_fails_is_named(world, site, hook, broken):
+def test_a_failed_request_fails_the_hook_and_its_url_is_logged(world, probe, hook, url):
     world.deploy(hook)
-    site.broken = broken
-    assert world.hook() == "Failed"
-    assert broken in world.evidence[0]["reason"]
+    probe.failing_url = url
+    assert world.invoke_hook() == "Failed"
+    assert url in world.evidence[0]["reason"]
 
 
 def test_a_test_listener_that_leads_to_blue_fails_the_hook(world):
-    world.deploy(TRIAL)
+    world.deploy(TEST_TRAFFIC_HOOK)
     world.service.test = {"blue": 100}
-    assert world.hook() == "Failed"
+    assert world.invoke_hook() == "Failed"
     assert B1 in world.evidence[0]["reason"]
 
 
 @pytest.mark.parametrize(
-    ("path", "asked"),
+    ("path", "expected_urls"),
     [
-        (
+        pytest.param(
             "/health",
-            [*of_each_green("/health", "/ws"), *[f"{LISTENER}/health"] * 9, f"{LISTENER}/ws"],
+            [
+                *list_green_urls("/health", "/ws"),
+                *[f"{TEST_LISTENER}/health"] * 9,
+                f"{TEST_LISTENER}/ws",
+            ],
+            id="HTTP and WebSocket",
         ),
-        ("", [*of_each_green("/ws"), *[f"{LISTENER}/ws"] * 9]),
+        pytest.param(
+            "", [*list_green_urls("/ws"), *[f"{TEST_LISTENER}/ws"] * 9], id="WebSocket only"
+        ),
     ],
 )
-def test_test_traffic_goes_to_each_green_task_and_through_the_listener(world, site, path, asked):
+def test_test_traffic_goes_to_each_green_task_and_through_the_listener(
+    world, probe, path, expected_urls
+):
+    """The listener gets nine requests. Without an HTTP path, they use the WebSocket path."""
     world.configure(trial_path=path)
-    world.deploy(TRIAL)
-    assert timed(world) == ("Succeeded", 0)
-    assert site.asked == asked
-    assert site.host == SETTINGS.host
+    world.deploy(TEST_TRAFFIC_HOOK)
+    assert time_hook(world) == ("Succeeded", 0)
+    assert probe.requests == expected_urls
+    assert probe.host == SETTINGS.host
     evidence = world.evidence[0]["evidence"]
     assert evidence["green"] == evidence["targets"] == [*GREEN]
 
 
 @pytest.mark.parametrize(
-    ("failed", "p99", "answer"),
-    [((), 500, "Succeeded"), ((), 501, "Failed"), (("502",), 84, "Failed")],
+    ("errors", "p99_ms", "hook_status"),
+    [
+        pytest.param((), 500, "Succeeded", id="at the limit"),
+        pytest.param((), 501, "Failed", id="too slow"),
+        pytest.param(("502",), 84, "Failed", id="one error"),
+    ],
 )
-def test_green_must_bear_the_configured_load(world, site, failed, p99, answer):
+def test_the_load_test_fails_the_hook_on_any_error_or_a_p99_above_the_limit(
+    world, probe, errors, p99_ms, hook_status
+):
     world.configure(trial_requests=200, trial_seconds=5, trial_p99_ms=500)
-    world.deploy(TRIAL)
-    site.bears = LoadSeen(200, failed, p99)
-    assert world.hook() == answer
-    assert site.asked[-1] == f"200 in 5 s: {LISTENER}/health"
-    assert world.evidence[0]["evidence"]["load"] == {"failed": len(failed), "p99Ms": p99}
+    world.deploy(TEST_TRAFFIC_HOOK)
+    probe.load_result = LoadSeen(200, errors, p99_ms)
+    assert world.invoke_hook() == hook_status
+    assert probe.requests[-1] == f"200 in 5 s: {TEST_LISTENER}/health"
+    assert world.evidence[0]["evidence"]["load"] == {"failed": len(errors), "p99Ms": p99_ms}
 
 
 @pytest.mark.parametrize(
-    "settings", [{"trial_requests": 200}, {"checks": (OwnCheck("cart", path="/cart"),)}, {}]
+    "settings",
+    [{"trial_requests": 200}, {"checks": (OwnCheck("cart", path="/cart"),)}, {}],
+    ids=["load test", "custom check", "tasks not directly reachable"],
 )
-def test_what_only_the_listener_can_answer_waits_until_it_has_followed(world, site, settings):
-    """Without settings: the tasks cannot be reached directly."""
+def test_checks_that_depend_on_the_test_listener_wait_for_it_to_switch_to_green(
+    world, probe, settings
+):
+    """The listener is given 45 seconds to switch, and gets no request before then."""
     world.configure(trial_listener_seconds=45, **settings)
-    world.deploy(TRIAL)
-    began, waited = world.hub.now, set()
+    world.deploy(TEST_TRAFFIC_HOOK)
+    began, request_times = world.hub.now, set()
 
     def get(url):
-        if url.startswith(LISTENER):
-            waited.add(round(world.hub.now - began))
-        return Reply(bool(settings) or url.startswith(LISTENER), url)
+        if url.startswith(TEST_LISTENER):
+            request_times.add(round(world.hub.now - began))
+        return Reply(bool(settings) or url.startswith(TEST_LISTENER), url)
 
-    site.get = site.websocket = get
-    assert world.hook() == "Succeeded"
-    assert waited == {45}
+    probe.get = probe.websocket = get
+    assert world.invoke_hook() == "Succeeded"
+    assert request_times == {45}
 
 
-def test_grpc_target_groups_are_tried_with_grpc_through_the_listener(world, monkeypatch):
-    called = []
-    monkeypatch.setattr(grpc, "stream", lambda *to: called.append(to[:3]) or ())
+def test_a_grpc_service_is_checked_with_grpc_calls_through_the_test_listener(world, monkeypatch):
+    """The hook waits 45 seconds for the listener to switch to green, and then makes nine calls."""
+    calls = []
+    monkeypatch.setattr(grpc, "stream", lambda *arguments: calls.append(arguments[:3]) or ())
     world.configure(
         trial_grpc=True, trial_path="/a.B/C", websocket_path="", trial_listener_seconds=45
     )
-    world.deploy(TRIAL)
-    assert timed(world) == ("Succeeded", 45)
-    assert called == [split_url(f"{LISTENER}/a.B/C")] * 9
+    world.deploy(TEST_TRAFFIC_HOOK)
+    assert time_hook(world) == ("Succeeded", 45)
+    assert calls == [split_url(f"{TEST_LISTENER}/a.B/C")] * 9
 
 
-@pytest.mark.parametrize("digest", [DIGEST, f"sha256:{'4' * 64}", ""])
-def test_users_only_get_the_image_that_was_asked_for(world, digest):
+@pytest.mark.parametrize(
+    "digest", [DIGEST, f"sha256:{'4' * 64}", ""], ids=["requested", "different", "unknown"]
+)
+def test_traffic_is_allowed_only_if_green_runs_the_requested_image_digest(world, digest):
     world.deploy("BeforeAllowTraffic")
     world.aws.source.revisions[f"{DEFINITION}12"] = f"{REPOSITORY}:v2"
     world.aws.source.digest = lambda revision: digest
-    assert world.hook() == ("Succeeded" if digest == DIGEST else "Failed")
+    assert world.invoke_hook() == ("Succeeded" if digest == DIGEST else "Failed")
     assert world.evidence[0]["evidence"]["images"] == [digest]
 
 
-def test_users_only_get_the_revision_that_was_asked_for(world):
+def test_traffic_is_not_allowed_if_green_runs_the_wrong_revision(world):
+    """The deployment is for revision 12."""
     world.deploy("BeforeAllowTraffic")
     world.deployment.green.revision = f"{DEFINITION}11"
-    assert world.hook() == "Failed"
+    assert world.invoke_hook() == "Failed"

@@ -1,4 +1,4 @@
-"""The hooks answer both engines in every case, and log the reason."""
+"""Lifecycle hooks report a status to CodeDeploy or ECS in every case, and log the reason."""
 
 from __future__ import annotations
 
@@ -20,91 +20,107 @@ from tests.crash.scripted import (
     G1,
 )
 from tests.sample import FUNCTIONS_OF
-from tests.tasks.conftest import BY_ECS, ENGINES
+from tests.tasks.conftest import BOTH_ENGINES, ECS_ENGINE
 
-EACH = pytest.mark.parametrize("hook", HOOKS)
-LAST = "AfterAllowTraffic"
-WATCHED = {"hookDetails": {"waited": 300}}
-PUT = "logs.put_log_events"
+EVERY_HOOK = pytest.mark.parametrize("hook", HOOKS)
+LAST_HOOK = "AfterAllowTraffic"
+AFTER_BAKE = {"hookDetails": {"waited": 300}}
+WRITE_LOG = "logs.put_log_events"
 
 
-def hide(world, error):
-    """Neither engine shows the deployment."""
+def break_deployment_lookup(world, error):
+    """Make both engines respond with ``error`` when the deployment is read."""
     world.answer("codedeploy.get_deployment", error)
     world.answer("ecs.describe_service_deployments", error)
 
 
-@ENGINES
-@EACH
-def test_an_error_fails_the_hook_in_its_name(world, hook):
+@BOTH_ENGINES
+@EVERY_HOOK
+def test_an_unexpected_error_fails_the_hook_and_is_logged_under_the_hooks_name(world, hook):
     world.deploy(hook)
-    hide(world, RuntimeError("boom"))
-    assert world.hook().upper() == "FAILED"
+    break_deployment_lookup(world, RuntimeError("boom"))
+    assert world.invoke_hook().upper() == "FAILED"
     (logged,) = world.evidence
     assert logged["name"] == hook
     assert logged["passed"] is False
     assert "RuntimeError: boom" in logged["reason"]
 
 
-@ENGINES
-@EACH
-def test_a_hook_without_settings_fails(world, monkeypatch, hook):
+@BOTH_ENGINES
+@EVERY_HOOK
+def test_a_hook_with_a_missing_environment_variable_fails_and_logs_its_name(
+    world, monkeypatch, hook
+):
     world.deploy(hook)
     monkeypatch.delenv("QUORUMSHIFT_CLUSTER")
     wiring.cache_clear()
-    assert world.hook().upper() == "FAILED"
+    assert world.invoke_hook().upper() == "FAILED"
     assert "QUORUMSHIFT_CLUSTER" in world.evidence[0]["reason"]
 
 
-@EACH
-@pytest.mark.parametrize("error", [DOWN, refusal("DeploymentDoesNotExistException")])
-def test_what_aws_does_not_show_is_left_to_lambdas_next_try(world, hook, error):
+@EVERY_HOOK
+@pytest.mark.parametrize(
+    "error", [DOWN, refusal("DeploymentDoesNotExistException")], ids=["outage", "not visible yet"]
+)
+def test_a_hook_that_cannot_read_its_deployment_raises_so_that_lambda_retries_it(
+    world, hook, error
+):
+    """It first keeps trying for most of its 900 seconds, and reports nothing to CodeDeploy."""
     world.deploy(hook)
-    hide(world, error)
+    break_deployment_lookup(world, error)
     began = world.hub.now
     with pytest.raises(Transient):
-        world.hook(seconds=900)
+        world.invoke_hook(seconds=900)
     assert 600 < world.hub.now - began < 800
-    assert world.heard == ""
+    assert world.reported_status == ""
     assert world.evidence == []
     assert world.handovers == {}
 
 
-@BY_ECS
-@EACH
-@pytest.mark.parametrize("error", [DOWN, {"serviceDeployments": []}])
-def test_what_aws_does_not_show_is_left_to_the_next_invocation_by_ecs(world, hook, error):
+@ECS_ENGINE
+@EVERY_HOOK
+@pytest.mark.parametrize(
+    "error", [DOWN, {"serviceDeployments": []}], ids=["outage", "not visible yet"]
+)
+def test_a_hook_that_cannot_read_its_deployment_asks_ecs_to_invoke_it_again(world, hook, error):
     world.deploy(hook)
-    hide(world, error)
-    assert world.hook() == "IN_PROGRESS"
+    break_deployment_lookup(world, error)
+    assert world.invoke_hook() == "IN_PROGRESS"
     assert world.evidence == []
 
 
-@pytest.mark.parametrize(("error", "seconds"), [(RuntimeError("down"), 0), (DOWN, 30)])
-def test_the_answer_does_not_wait_long_for_the_log(world, error, seconds):
+@pytest.mark.parametrize(
+    ("error", "max_delay"),
+    [
+        pytest.param(RuntimeError("down"), 0, id="permanent error"),
+        pytest.param(DOWN, 30, id="transient error"),
+    ],
+)
+def test_a_logging_failure_delays_a_passing_hook_by_at_most_thirty_seconds(world, error, max_delay):
     world.deploy("BeforeAllowTraffic")
-    world.answer(PUT, error)
+    world.answer(WRITE_LOG, error)
     began = world.hub.now
-    assert world.hook(seconds=900) == "Succeeded"
-    assert world.hub.now - began <= seconds
+    assert world.invoke_hook(seconds=900) == "Succeeded"
+    assert world.hub.now - began <= max_delay
 
 
-@EACH
-def test_the_hooks_of_a_rollback_always_pass(world, hook):
+@EVERY_HOOK
+def test_the_hooks_of_a_rollback_pass_even_with_an_unresponsive_voter(world, hook):
     world.deploy(hook)
     world.deployment.undoes = "d-0"
-    world.hub.looks = lambda: None  # the judges know no d-0
+    world.hub.looks = lambda: None  # turn off the invariant checks, which don't know d-0
     world.silence(B3)
-    assert world.hook() == "Succeeded"
+    assert world.invoke_hook() == "Succeeded"
 
 
-@EACH
+@EVERY_HOOK
 @pytest.mark.parametrize("status", ["Stopped", "Failed", "Succeeded"])
-def test_a_late_invocation_starts_nothing(world, hook, status):
-    """Lambda may deliver the event hours later. A handover would then be the second one."""
+def test_a_hook_invoked_after_its_deployment_has_ended_starts_no_handover(world, hook, status):
+    """Lambda may deliver an event hours late. The hook's failure is logged as a consequence of the
+    deployment's end, not as its cause."""
     world.deploy(hook)
     world.deployment.status = status
-    world.hook()
+    world.invoke_hook()
     (logged,) = world.evidence
     assert logged["passed"] is False
     assert logged["consequence"] is True
@@ -112,12 +128,12 @@ def test_a_late_invocation_starts_nothing(world, hook, status):
 
 
 @pytest.mark.parametrize("event", [{}, {"DeploymentId": DEPLOYMENT}])
-def test_what_is_no_event_of_a_hook_is_refused(world, event):
+def test_an_event_without_a_hook_execution_id_is_rejected(world, event):
     with pytest.raises(ValueError, match="LifecycleEventHookExecutionId"):
         world.call("BeforeInstall", event)
 
 
-def test_the_result_and_the_functions_log_name_the_deployment(world, capsys):
+def test_a_passing_hook_returns_and_logs_the_same_fields_including_the_deployment_id(world, capsys):
     world.deploy("BeforeInstall")
     result = world.call("BeforeInstall", world.event)
     logged = json.loads(capsys.readouterr().out)
@@ -126,68 +142,79 @@ def test_the_result_and_the_functions_log_name_the_deployment(world, capsys):
     assert result["passed"] is True
 
 
-def test_the_last_hook_leaves_the_answer_to_one_handover(world):
+def test_invoking_the_last_hook_twice_starts_one_handover_and_reports_no_status(world):
+    """The handover reports the status to CodeDeploy later."""
     world.deploy()
-    assert world.hook() == ""
+    assert world.invoke_hook() == ""
     assert [*world.handovers] == ["green"]
     world.deployment.asked["another"] = world.hub.now
-    other = world.call(LAST, world.event | {"LifecycleEventHookExecutionId": "another"})
-    assert other["passed"] is False
-    assert world.heard == ""
+    second_result = world.call(
+        LAST_HOOK, world.event | {"LifecycleEventHookExecutionId": "another"}
+    )
+    assert second_result["passed"] is False
+    assert world.reported_status == ""
     assert [*world.handovers] == ["green"]
 
 
 def test_a_handover_that_cannot_start_fails_the_hook(world):
     world.deploy()
     world.answer("stepfunctions.start_execution", DENIED)
-    assert world.hook() == "Failed"
+    assert world.invoke_hook() == "Failed"
 
 
-@BY_ECS
-@pytest.mark.parametrize(("status", "heard"), [("SUCCEEDED", "SUCCEEDED"), ("FAILED", "FAILED")])
-def test_ecs_hears_how_the_handover_ended(world, status, heard):
+@ECS_ENGINE
+@pytest.mark.parametrize(
+    ("handover_status", "hook_status"), [("SUCCEEDED", "SUCCEEDED"), ("FAILED", "FAILED")]
+)
+def test_with_ecs_the_last_hook_stays_in_progress_and_then_returns_the_handovers_result(
+    world, handover_status, hook_status
+):
     world.deploy()
-    assert world.hook() == "IN_PROGRESS"
+    assert world.invoke_hook() == "IN_PROGRESS"
     assert world.handovers == {}
-    assert {world.hook(**WATCHED) for _ in range(2)} == {"IN_PROGRESS"}
+    assert {world.invoke_hook(**AFTER_BAKE) for _ in range(2)} == {"IN_PROGRESS"}
     (handover,) = world.handovers.values()
-    handover.status = status
-    assert world.hook(**WATCHED) == heard
+    handover.status = handover_status
+    assert world.invoke_hook(**AFTER_BAKE) == hook_status
 
 
-@BY_ECS
+@ECS_ENGINE
 @pytest.mark.parametrize("raises", [False, True])
-def test_the_mark_is_kept_with_the_evidence(world, raises):
-    """ECS may not show it again, and then nobody knows whose deployment it rolls back."""
+def test_the_first_hook_logs_the_deployments_mark_even_if_its_check_crashes(world, raises):
+    """The *mark* identifies the execution that owns the deployment. ECS may not return it again,
+    and a rollback needs it."""
     world.deploy("BeforeInstall")
     if raises:
         world.answer("ecs.list_tasks", RuntimeError("boom"))
-    assert world.hook() == ("FAILED" if raises else "SUCCEEDED")
+    assert world.invoke_hook() == ("FAILED" if raises else "SUCCEEDED")
     assert world.evidence[0]["evidence"]["asked"]["quorumshift"] == world.deployment.description
 
 
-@BY_ECS
-def test_a_deployment_does_not_go_on_until_its_mark_is_kept(world):
-    """It says where the operator must approve, and whether the deployment can be undone."""
+@ECS_ENGINE
+def test_the_first_hook_does_not_pass_until_it_has_logged_the_deployments_mark(world):
+    """The *mark*, in ``hookDetails``, lists the required approvals. A deployment without one
+    needn't wait for the log, and neither does a failed check."""
     world.deploy("BeforeInstall")
-    world.answer(PUT, DOWN)
-    assert world.hook() == "IN_PROGRESS"
-    assert world.hook(hookDetails={}) == "SUCCEEDED"
+    world.answer(WRITE_LOG, DOWN)
+    assert world.invoke_hook() == "IN_PROGRESS"
+    assert world.invoke_hook(hookDetails={}) == "SUCCEEDED"
     world.silence(B3)
-    assert world.hook() == "FAILED"
+    assert world.invoke_hook() == "FAILED"
 
 
-def going_back(world, stage="TEST_TRAFFIC_SHIFT"):
-    """What the last hook answers when ECS is about to stop tasks."""
+def invoke_rollback_hook(world, stage="TEST_TRAFFIC_SHIFT"):
+    """Invoke the last hook as ECS does before it stops the new tasks, and return its status."""
     details = world.event["executionDetails"]
     weights = {"testTrafficWeights": {details["targetServiceRevisionArn"]: 0}}
-    return world.hook(lifecycleStage=stage, executionDetails=details | weights)
+    return world.invoke_hook(lifecycleStage=stage, executionDetails=details | weights)
 
 
-@BY_ECS
+@ECS_ENGINE
 @pytest.mark.parametrize("broken", ["settings", "ecs"])
 @pytest.mark.parametrize("stage", ["TEST_TRAFFIC_SHIFT", "RECONCILE_SERVICE"])
-def test_a_hook_that_holds_voters_never_fails(world, monkeypatch, stage, broken):
+def test_a_hook_that_protects_voters_stays_in_progress_after_an_error(
+    world, monkeypatch, stage, broken
+):
     """In a rollback, and when a deployment is superseded, a failure would let ECS stop voters."""
     world.deploy()
     if broken == "settings":
@@ -195,18 +222,18 @@ def test_a_hook_that_holds_voters_never_fails(world, monkeypatch, stage, broken)
         wiring.cache_clear()
     else:
         world.answer("ecs.describe_services", RuntimeError("boom"))
-    assert going_back(world, stage) == "IN_PROGRESS"
+    assert invoke_rollback_hook(world, stage) == "IN_PROGRESS"
 
 
-@BY_ECS
-def test_the_last_hook_may_make_every_call_that_moves_votes(world):
-    """The handover was stopped, and then the deployment: the rollback resumes the handover."""
+@ECS_ENGINE
+def test_the_last_hook_resumes_a_stopped_handover_using_only_calls_that_its_role_allows(world):
+    """The handover is stopped after a green node has joined, and then ECS rolls back."""
     world.deploy()
-    world.hook(**WATCHED)
+    world.invoke_hook(**AFTER_BAKE)
     world.admit(G1)
     world.machines.stop(world.handovers["green"])
-    assert going_back(world) == "IN_PROGRESS"
+    assert invoke_rollback_hook(world) == "IN_PROGRESS"
     assert world.handovers["green"].redrives == 1
-    spec = FUNCTIONS_OF["ecs"][LAST]
-    calls = {name for name, _ in world.made if "execution" in name}
+    spec = FUNCTIONS_OF["ecs"][LAST_HOOK]
+    calls = {name for name, _ in world.aws_calls if "execution" in name}
     assert calls <= {snake(action.partition(":")[2]) for action in spec.actions}

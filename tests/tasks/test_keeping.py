@@ -1,6 +1,7 @@
-"""The periodic reconciler, run by run: what it repairs, and that it reports what it cannot guard.
+"""What one run of the periodic reconciler (the ``Keep`` function) repairs and reports.
 
-``tests/workflows/test_kept.py`` has it over hours.
+Its result lists actions as ``deeds``, notifications as ``news``, and reasons why the cluster is
+unprotected as ``gaps``. ``tests/workflows/test_kept.py`` runs it for hours.
 """
 
 from __future__ import annotations
@@ -23,17 +24,17 @@ from tasks.wiring import wiring
 from tests.crash.scripted import B1, B2, B3, BLUE, DENIED, DEPLOYMENT, DOWN, G1
 from tests.sample import DEFINITION, SETTINGS
 
-WHOLE = SETTINGS.policy.lock_minutes
-PROTECT = "ecs.update_task_protection"
+FULL_LOCK_MINUTES = SETTINGS.policy.lock_minutes
+UPDATE_PROTECTION = "ecs.update_task_protection"
 
 
-def keep(world):
+def run_reconciler(world):
     return world.call("Keep")
 
 
-def counted(capsys):
-    """The data points of the alarm's metric."""
-    lines = [json.loads(one) for one in capsys.readouterr().out.splitlines() if "_aws" in one]
+def read_gap_metric(capsys):
+    """Return the values of the ``GuardGaps`` metric that were emitted."""
+    lines = [json.loads(line) for line in capsys.readouterr().out.splitlines() if "_aws" in line]
     for line in lines:
         (described,) = line["_aws"]["CloudWatchMetrics"]
         assert described["Metrics"][0]["Name"] == "GuardGaps"
@@ -41,214 +42,248 @@ def counted(capsys):
     return [line["GuardGaps"] for line in lines]
 
 
-def orphan(world, ago=GRACE_SECONDS):
-    """A deployment whose execution and handover have died, so many seconds ago."""
+def abandon_deployment(world, seconds_ago=GRACE_SECONDS):
+    """Start a deployment and its handover, and then fail both executions."""
     world.deploy()
-    world.hook()
-    for one in world.machines.all.values():
-        world.machines.stop(one, "FAILED")
-    world.sleep(ago)
+    world.invoke_hook()
+    for execution in world.machines.all.values():
+        world.machines.stop(execution, "FAILED")
+    world.sleep(seconds_ago)
 
 
-def foreign(world, *, hooked):
+def start_external_deployment(world, *, has_hooks):
     world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
     world.reach("BeforeInstall")
-    if hooked:
-        world.hook()
+    if has_hooks:
+        world.invoke_hook()
     world.reach("AfterInstall")
 
 
-def test_it_leaves_alone_what_the_execution_or_the_watchdog_looks_after(world):
-    orphan(world, ago=GRACE_SECONDS - 1)
-    assert keep(world) == {"deeds": [], "failed": [], "news": [], "gaps": []}
-    for one in world.machines.all.values():
-        one.status, one.stopped = "RUNNING", None
+def test_the_reconciler_ignores_a_deployment_whose_execution_is_running_or_just_failed(world):
+    """During the grace period, cleaning up is the watchdog's job."""
+    abandon_deployment(world, seconds_ago=GRACE_SECONDS - 1)
+    assert run_reconciler(world) == {"deeds": [], "failed": [], "news": [], "gaps": []}
+    for execution in world.machines.all.values():
+        execution.status, execution.stopped = "RUNNING", None
     world.sleep(GRACE_SECONDS)
-    assert keep(world)["deeds"] == []
-    assert world.messages == []
-
-
-@pytest.mark.parametrize("mark", ["]", " a-word-of-a-later-release]"])
-def test_a_deployment_that_nobody_follows_is_answered_and_stopped(world, mark):
-    orphan(world)
-    world.deployment.description = world.deployment.description.replace("]", mark)
-    kept = keep(world)
-    assert kept["deeds"] == ["hold", "answer", "stop"]
-    assert world.heard == "Failed"
-    assert world.locked == {B1, B2}
-    (message,) = world.messages
-    assert " ".join(kept["news"]) in " ".join(message.split())
-
-
-@pytest.mark.parametrize("error", [Transient, ChangeRefused])
-def test_an_action_that_fails_does_not_hold_up_the_next(world, error):
-    orphan(world)
-    world.answer(PROTECT, error("not now"))
-    kept = keep(world)
-    assert kept["deeds"] == ["answer", "stop"]
-    assert kept["failed"] == ["hold: not now"]
-
-
-def test_between_deployments_locks_are_renewed_or_released_without_a_message(world):
-    world.lock(B1, minutes=60)
-    world.service.scale(4)
-    world.sleep(20)
-    world.lock(G1, minutes=60)
-    assert keep(world)["deeds"] == ["renew", "letGo", "reconcile"]
-    assert world.locked == {B1}
-    assert world.minutes_locked(B1) == WHOLE
+    assert run_reconciler(world)["deeds"] == []
     assert world.messages == []
 
 
 @pytest.mark.parametrize(
-    "begin",
+    "description_end", ["]", " a-word-of-a-later-release]"], ids=["this release", "later release"]
+)
+def test_the_reconciler_locks_a_quorum_fails_the_hook_and_stops_an_abandoned_deployment(
+    world, description_end
+):
+    abandon_deployment(world)
+    world.deployment.description = world.deployment.description.replace("]", description_end)
+    result = run_reconciler(world)
+    assert result["deeds"] == ["hold", "answer", "stop"]
+    assert world.reported_status == "Failed"
+    assert world.locked == {B1, B2}
+    (message,) = world.messages
+    assert " ".join(result["news"]) in " ".join(message.split())
+
+
+@pytest.mark.parametrize("error", [Transient, ChangeRefused])
+def test_the_reconciler_still_stops_an_abandoned_deployment_if_locking_fails(world, error):
+    """The actions are ``hold`` (lock a quorum), ``answer`` (fail the hook) and ``stop``."""
+    abandon_deployment(world)
+    world.answer(UPDATE_PROTECTION, error("not now"))
+    result = run_reconciler(world)
+    assert result["deeds"] == ["answer", "stop"]
+    assert result["failed"] == ["hold: not now"]
+
+
+def test_between_deployments_a_voters_lock_is_renewed_and_a_non_voters_is_released_silently(world):
+    """B1 votes. G1 is a fourth task that doesn't."""
+    world.lock(B1, minutes=60)
+    world.service.scale(4)
+    world.sleep(20)
+    world.lock(G1, minutes=60)
+    assert run_reconciler(world)["deeds"] == ["renew", "letGo", "reconcile"]
+    assert world.locked == {B1}
+    assert world.minutes_locked(B1) == FULL_LOCK_MINUTES
+    assert world.messages == []
+
+
+@pytest.mark.parametrize(
+    "start_operation",
     [
-        lambda w: w.machines.start("handover", "d-9-green", "{}"),
-        lambda w: w.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False),
+        lambda world: world.machines.start("handover", "d-9-green", "{}"),
+        lambda world: world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False),
     ],
     ids=["a-handover", "a-deployment"],
 )
-def test_a_lock_stays_if_something_has_begun_since_the_observation(world, begin):
+def test_a_non_voter_stays_locked_if_a_deployment_or_handover_starts_during_the_run(
+    world, start_operation
+):
     world.service.scale(4)
     world.sleep(20)
     world.lock(G1, minutes=60)
     observe = world.raft.observe
-    world.raft.observe = lambda addresses: (begin(world), observe(addresses))[1]
-    keep(world)
+    world.raft.observe = lambda addresses: (start_operation(world), observe(addresses))[1]
+    run_reconciler(world)
     assert G1 in world.locked
 
 
-def test_without_reconcile_only_our_own_old_locks_are_released(world):
+def test_with_reconciliation_off_only_our_own_old_locks_are_released(world):
+    """Someone else protected B3, for 600 minutes. Nothing is released (``letGo``) during a
+    handover."""
     world.configure(policy=replace(SETTINGS.policy, reconcile=False))
-    world.lock(B1, B2, minutes=WHOLE)
+    world.lock(B1, B2, minutes=FULL_LOCK_MINUTES)
     world.service.lock(world.task(B3), world.hub.now + 600 * 60)
-    assert "letGo" not in keep(world)["deeds"], "they are new"
+    assert "letGo" not in run_reconciler(world)["deeds"], "the locks are too recent"
     world.sleep(EVERY_SECONDS)
-    moving = world.machines.start("handover", "reconcile-1", "{}")
-    assert "letGo" not in keep(world)["deeds"]
-    world.machines.stop(moving)
-    assert "letGo" in keep(world)["deeds"]
+    handover = world.machines.start("handover", "reconcile-1", "{}")
+    assert "letGo" not in run_reconciler(world)["deeds"]
+    world.machines.stop(handover)
+    assert "letGo" in run_reconciler(world)["deeds"]
     assert world.locked == {B3}
     assert world.minutes_locked(B3) == 600 - EVERY_SECONDS // 60
 
 
 @pytest.mark.parametrize("desired", [0, 1, 2])
-def test_too_few_tasks_are_reported_once_a_day_and_counted_until_they_are_enough(
+def test_too_few_tasks_cause_one_notification_a_day_and_a_metric_until_there_are_three(
     world, capsys, desired
 ):
+    """Each notification says when the 48-hour locks expire."""
     world.lock(*BLUE, minutes=48 * 60)
     for hours, tasks in ((0, desired), (1, desired), (24, desired), (0, 3)):
         world.service.scale(tasks)
         world.sleep(hours * 3600)
-        keep(world)
-    assert [bool(gaps) for gaps in counted(capsys)] == [True, True, True, False]
-    assert ["2027-01-17 08:00 UTC" in message for message in world.messages] == [True, True]
+        run_reconciler(world)
+    assert [bool(gaps) for gaps in read_gap_metric(capsys)] == [True, True, True, False]
+    assert len(world.messages) == 2
+    for message in world.messages:
+        assert "2027-01-17 08:00 UTC" in message
 
 
-def test_a_renewal_that_is_refused_is_reported_with_the_end_of_the_locks(world):
+def test_a_denied_lock_renewal_is_reported_with_the_time_that_the_locks_expire(world):
+    """The simulated time is 08:00 UTC, and the locks have four hours left."""
     world.lock(*BLUE, minutes=240)
-    world.answer(PROTECT, DENIED)
-    keep(world)
+    world.answer(UPDATE_PROTECTION, DENIED)
+    run_reconciler(world)
     (message,) = world.messages
     assert "2027-01-15 12:00 UTC" in message
 
 
-def test_an_action_that_fails_once_is_repeated_without_a_message(world):
+def test_a_lock_renewal_that_fails_once_is_retried_without_a_notification(world):
     world.lock(*BLUE, minutes=240)
-    mend = world.answer(PROTECT, lambda **_: mend() or DOWN)
-    assert keep(world)["gaps"] == []
+    restore = world.answer(UPDATE_PROTECTION, lambda **_: restore() or DOWN)
+    assert run_reconciler(world)["gaps"] == []
     assert world.messages == []
-    assert world.minutes_locked(B1) == WHOLE
+    assert world.minutes_locked(B1) == FULL_LOCK_MINUTES
 
 
-@pytest.mark.parametrize(("answer", "error"), [(DOWN, Transient), (DENIED, ClientError)])
-@pytest.mark.parametrize(("before", "after"), [(60, WHOLE), (WHOLE - 5, WHOLE - 5)])
-def test_a_run_that_fails_is_reported_and_still_renews_old_locks(
-    world, capsys, answer, error, before, after
+@pytest.mark.parametrize(
+    ("response", "error"),
+    [
+        pytest.param(DOWN, Transient, id="outage"),
+        pytest.param(DENIED, ClientError, id="access denied"),
+    ],
+)
+@pytest.mark.parametrize(
+    ("minutes_before", "minutes_after"),
+    [
+        pytest.param(60, FULL_LOCK_MINUTES, id="old lock"),
+        pytest.param(FULL_LOCK_MINUTES - 5, FULL_LOCK_MINUTES - 5, id="recent lock"),
+    ],
+)
+def test_a_failed_reconciler_run_is_reported_and_still_renews_old_locks(
+    world, capsys, response, error, minutes_before, minutes_after
 ):
-    world.lock(*BLUE, minutes=before)
-    world.answer("codedeploy.list_deployments", answer)
+    world.lock(*BLUE, minutes=minutes_before)
+    world.answer("codedeploy.list_deployments", response)
     with pytest.raises(error):
-        keep(world)
+        run_reconciler(world)
     assert len(world.messages) == 1
-    assert counted(capsys) == [1]
-    assert world.minutes_locked(B1) == after
+    assert read_gap_metric(capsys) == [1]
+    assert world.minutes_locked(B1) == minutes_after
 
 
-def test_a_service_that_is_not_created_yet_is_no_gap(world):
+def test_the_reconciler_raises_without_notifying_if_the_service_does_not_exist_yet(world):
     world.answer("ecs.describe_services", {"services": []})
     with pytest.raises(MissingResource):
-        keep(world)
+        run_reconciler(world)
     assert world.messages == []
 
 
-def test_a_message_is_sent_by_the_next_run_if_sns_fails_and_does_not_need_the_logs(world):
-    world.lock(*BLUE, minutes=WHOLE)
+def test_a_notification_is_retried_after_an_sns_outage_and_repeated_during_a_logs_outage(world):
+    """CloudWatch Logs records what was already sent. Without it, a duplicate is better than
+    silence."""
+    world.lock(*BLUE, minutes=FULL_LOCK_MINUTES)
     world.service.scale(1)
-    mend = world.answer("sns.publish", DOWN)
+    restore = world.answer("sns.publish", DOWN)
     with pytest.raises(Transient):
-        keep(world)
-    mend()
-    keep(world)
+        run_reconciler(world)
+    restore()
+    run_reconciler(world)
     assert len(world.messages) == 1
     for call in ("logs.get_log_events", "logs.create_log_stream"):
         world.answer(call, DOWN)
-    keep(world)
+    run_reconciler(world)
     assert len(world.messages) == 2
 
 
-@pytest.mark.parametrize("hooked", [False, True])
-def test_a_foreign_deployment_is_stopped_unless_it_has_our_hooks(world, hooked):
-    foreign(world, hooked=hooked)
+@pytest.mark.parametrize("has_hooks", [False, True])
+def test_an_external_deployment_is_stopped_unless_it_uses_our_lifecycle_hooks(world, has_hooks):
+    start_external_deployment(world, has_hooks=has_hooks)
     assert world.call("Observe", {"deploymentId": DEPLOYMENT})["unguarded"] == (
-        "" if hooked else DEPLOYMENT
+        "" if has_hooks else DEPLOYMENT
     )
-    assert keep(world)["gaps"] == []
-    assert world.deployment.stopped == (not hooked)
-    assert len(world.messages) == int(not hooked)
+    assert run_reconciler(world)["gaps"] == []
+    assert world.deployment.stopped == (not has_hooks)
+    assert len(world.messages) == (0 if has_hooks else 1)
 
 
-def test_our_deployment_is_not_foreign_while_its_execution_is_not_listed(world):
+def test_our_own_deployment_is_not_stopped_if_step_functions_does_not_list_its_execution(world):
     world.deploy("AfterInstall")
     world.answer("stepfunctions.list_executions", {"executions": []})
-    keep(world)
+    run_reconciler(world)
     assert world.deployment.stopped is False
     assert world.messages == []
 
 
-def test_a_quorum_that_is_lost_during_a_foreign_deployment_is_reported_once(world):
-    foreign(world, hooked=True)
+def test_a_quorum_loss_during_an_external_deployment_is_reported_once(world):
+    start_external_deployment(world, has_hooks=True)
     world.lose(B2, B3)
     world.sleep(3)
-    keep(world)
-    keep(world)
+    run_reconciler(world)
+    run_reconciler(world)
     (message,) = world.messages
     assert "quorumshift recover" in message
 
 
-def test_records_that_cannot_be_read_are_reported(world):
-    world.lock(*BLUE, minutes=WHOLE)
+def test_malformed_lock_and_auto_scaling_tags_are_reported_in_one_notification(world):
+    world.lock(*BLUE, minutes=FULL_LOCK_MINUTES)
     world.task(B2).tags = {"quorumshift:lock:1": "ends:tomorrow"}
     world.aws.tags["quorumshift:suspended:d-0"] = "was:i"
-    keep(world)
+    run_reconciler(world)
     (message,) = world.messages
     assert all(part in message for part in ("quorumshift:lock:1", B2, "quorumshift:suspended:d-0"))
 
 
-def test_status_shows_the_gaps(world, monkeypatch):
-    foreign(world, hooked=False)
-    world.service.desired, w = 1, wiring()
+def test_status_reports_a_deployment_without_hooks_and_too_few_tasks_as_unguarded(
+    world, monkeypatch
+):
+    start_external_deployment(world, has_hooks=False)
+    world.service.desired = 1
+    services = wiring()
 
-    def made(self, _):
-        self.policy, self.dialect = w.policy, w.dialect
+    def init_cluster(self, _):
+        self.policy, self.dialect = services.policy, services.dialect
         self._function = SimpleNamespace(
-            look=lambda one: parse_cluster_state(world.call("Observe", {"deploymentId": one}))
+            look=lambda deployment: parse_cluster_state(
+                world.call("Observe", {"deploymentId": deployment})
+            )
         )
 
-    monkeypatch.setattr(cluster.Cluster, "__init__", made)
-    monkeypatch.setattr(w, "views", Views(w), raising=False)
-    found, _, _ = status.look_at_cluster(w, w.deployments.describe(DEPLOYMENT))
-    assert [gap["code"] for gap in found["gaps"]] == [f"no-hooks-{DEPLOYMENT}", "too-few-tasks"]
-    rest = dict.fromkeys(("service", "deployment", "execution", "last"))
+    monkeypatch.setattr(cluster.Cluster, "__init__", init_cluster)
+    monkeypatch.setattr(services, "views", Views(services), raising=False)
+    report, _, _ = status.look_at_cluster(services, services.deployments.describe(DEPLOYMENT))
+    assert [gap["code"] for gap in report["gaps"]] == [f"no-hooks-{DEPLOYMENT}", "too-few-tasks"]
+    empty_fields = dict.fromkeys(("service", "deployment", "execution", "last"))
     serving = {"taskDefinition": "sample:11", "image": "", "users": ""}
-    assert "unguarded" in status_page({**found, **rest, "serving": serving})
+    assert "unguarded" in status_page({**report, **empty_fields, "serving": serving})

@@ -37,18 +37,19 @@ def test_a_record_is_one_json_line_with_the_ids_of_its_event(event, ids, capsys)
     assert json.loads(line) == record | ids
 
 
-def test_an_exception_is_logged_and_its_ids_end_with_the_invocation(capsys):
+def test_a_handlers_exception_is_logged_with_ids_that_do_not_leak_into_later_messages(capsys):
+    """Outside a handler, the logger writes plain text to stderr and escapes control characters."""
     with pytest.raises(KeyError):
         answers_ping(lambda event, _: event["missing"])(STATE, None)
     logger.warning("from the \x1bCLI")
-    out, err = capsys.readouterr()
+    stdout, stderr = capsys.readouterr()
     ids = {"execution": "release-7", "deployment": "d-1"}
-    logged = json.loads(out)
+    logged = json.loads(stdout)
     assert logged.pop("location").startswith("tasks/test_logging.py:")
     assert logged == {"level": "ERROR", "message": "KeyError: 'missing'", **ids}
-    assert err == "from the \\x1bCLI\n"
+    assert stderr == "from the \\x1bCLI\n"
 
 
-def test_metrics_get_no_extra_keys(capsys):
+def test_a_metrics_line_does_not_get_the_execution_and_deployment_ids(capsys):
     answers_ping(lambda *_: emit_metrics({"_aws": {}, "Voters": 3}))(STATE, None)
     assert capsys.readouterr().out == '{"_aws": {}, "Voters": 3}\n'

@@ -1,6 +1,9 @@
-"""The state ``MakeRoom``, poll by poll: what it stops, and when there is room."""
+"""``MakeRoom`` stops the active deployment for a ``whenBusy: replace`` request, and waits until the
+service is free."""
 
 from __future__ import annotations
+
+from typing import NamedTuple
 
 import pytest
 
@@ -10,114 +13,133 @@ from quorumshift.domain.recovery.rollback import GRACE
 from tests.crash.scripted import DENIED, DEPLOYMENT, DOWN
 from tests.sample import EXECUTION
 
-STOP = "codedeploy.stop_deployment"
+STOP_DEPLOYMENT = "codedeploy.stop_deployment"
 
 
-def preempting(world, hook="AfterAllowTraffic"):
-    """Another execution wants the place of a deployment that waits for this hook."""
+class Room(NamedTuple):
+    decision: str
+    deployment: str
+    stopped: bool
+
+
+def request_replacement(world, hook="AfterAllowTraffic"):
+    """Deploy up to ``hook``, if any. Then start execution "two", in which Ada requests v3
+    instead."""
     if hook:
         world.deploy(hook)
     request = {"whenBusy": "replace", "image": "v3", "initiator": "ada"}
     world.state = {"input": request, "execution": EXECUTION | {"id": "arn:two", "name": "two"}}
-    world.enter("ValidateRequest")
+    world.run_state("ValidateRequest")
 
 
-def poll(world):
-    found = world.enter("MakeRoom")
-    return found["decision"], found["deployment"], found["stopped"]
+def poll_make_room(world):
+    result = world.run_state("MakeRoom")
+    return Room(result["decision"], result["deployment"], result["stopped"])
 
 
-def test_where_nothing_is_under_way_there_is_room(world):
-    preempting(world, "")
-    assert poll(world) == ("free", "", False)
+def test_the_service_is_free_at_once_if_no_deployment_is_active(world):
+    request_replacement(world, hook="")
+    assert poll_make_room(world) == Room("free", deployment="", stopped=False)
 
 
 @pytest.mark.parametrize("reply_is_lost", [False, True])
-@pytest.mark.parametrize(("hook", "then"), [("AfterInstall", "wait"), ("BeforeInstall", "free")])
-def test_it_stops_once_logs_why_and_follows_the_rollback(world, hook, then, reply_is_lost):
-    preempting(world, hook)
-    assert poll(world) == ("wait", DEPLOYMENT, True)
+@pytest.mark.parametrize(
+    ("hook", "second_decision"),
+    [
+        pytest.param("AfterInstall", "wait", id="green is running"),
+        pytest.param("BeforeInstall", "free", id="nothing to roll back"),
+    ],
+)
+def test_the_active_deployment_is_stopped_once_and_its_rollback_is_awaited(
+    world, hook, second_decision, reply_is_lost
+):
+    """The logged reason has the new execution's name, initiator and image."""
+    request_replacement(world, hook)
+    assert poll_make_room(world) == Room("wait", DEPLOYMENT, stopped=True)
     if reply_is_lost:
         del world.state["room"]
-    assert poll(world) == (then, DEPLOYMENT, True)
+    assert poll_make_room(world) == Room(second_decision, DEPLOYMENT, stopped=True)
     world.sleep(10)
-    assert poll(world) == ("free", DEPLOYMENT, True)
+    assert poll_make_room(world) == Room("free", DEPLOYMENT, stopped=True)
     (logged,) = world.evidence
     assert all(word in logged["reason"] for word in ("two", "ada", "v3"))
-    assert len(world.asked("stop_deployment")) == 1
+    assert len(world.list_calls("stop_deployment")) == 1
 
 
-def no_rollback_begins(world):
-    vars(world.engine)["_undo"] = lambda one: None
+def prevent_rollback(world):
+    vars(world.engine)["_undo"] = lambda deployment: None
 
 
-def test_a_rollback_that_has_not_begun_is_waited_for_while_green_runs(world):
-    preempting(world)
-    no_rollback_begins(world)
+def test_a_stopped_deployment_without_a_rollback_blocks_the_service_until_green_is_gone(world):
+    request_replacement(world)
+    prevent_rollback(world)
     world.stop()
-    assert poll(world) == ("wait", DEPLOYMENT, False)
+    assert poll_make_room(world) == Room("wait", DEPLOYMENT, stopped=False)
     world.service.drain(world.deployment.green)
-    assert poll(world)[0] == "free"
+    assert poll_make_room(world).decision == "free"
 
 
-def test_the_engine_has_its_time_to_roll_back_however_late_the_stop_was(world):
-    preempting(world)
-    no_rollback_begins(world)
-    mend = world.answer(STOP, DOWN)
+def test_the_grace_period_for_a_rollback_starts_only_when_the_stop_succeeds(world):
+    request_replacement(world)
+    prevent_rollback(world)
+    restore = world.answer(STOP_DEPLOYMENT, DOWN)
     for _ in range(GRACE // world.settings.poll_seconds):
-        poll(world)
-    mend()
-    assert poll(world) == poll(world) == ("wait", DEPLOYMENT, True)
+        poll_make_room(world)
+    restore()
+    assert poll_make_room(world) == poll_make_room(world) == Room("wait", DEPLOYMENT, stopped=True)
 
 
 @pytest.mark.parametrize(
-    "end", [{"status": "Succeeded"}, {"status": "Stopped", "undone_by": "d-2"}]
+    "final_state",
+    [{"status": "Succeeded"}, {"status": "Stopped", "undone_by": "d-2"}],
+    ids=["succeeded", "already rolled back"],
 )
-def test_what_will_not_be_rolled_back_any_more_is_not_in_the_way(world, end):
-    preempting(world)
-    vars(world.deployment).update(end)
-    assert poll(world) == ("free", "", False)
+def test_a_finished_deployment_does_not_block_its_replacement(world, final_state):
+    request_replacement(world)
+    vars(world.deployment).update(final_state)
+    assert poll_make_room(world) == Room("free", deployment="", stopped=False)
 
 
-def test_what_succeeds_in_the_moment_of_the_stop_was_not_stopped_and_its_handover_ends_first(world):
-    preempting(world)
-    world.hook()
-    world.answer(STOP, lambda **_: world.succeed() or {"status": "Pending"})
-    assert poll(world)[0] == poll(world)[0] == "wait"
+def test_a_deployment_that_succeeds_during_the_stop_blocks_until_its_handover_ends(world):
+    request_replacement(world)
+    world.invoke_hook()
+    world.answer(STOP_DEPLOYMENT, lambda **_: world.succeed() or {"status": "Pending"})
+    assert poll_make_room(world).decision == poll_make_room(world).decision == "wait"
     world.handovers["green"].status = "SUCCEEDED"
-    assert poll(world) == ("free", DEPLOYMENT, False)
+    assert poll_make_room(world) == Room("free", DEPLOYMENT, stopped=False)
 
 
 def test_the_reason_is_logged_once_while_the_stop_is_pending(world):
-    preempting(world)
-    world.answer(STOP, {"status": "Pending"})
-    assert poll(world) == poll(world) == ("wait", DEPLOYMENT, True)
+    request_replacement(world)
+    world.answer(STOP_DEPLOYMENT, {"status": "Pending"})
+    assert poll_make_room(world) == poll_make_room(world) == Room("wait", DEPLOYMENT, stopped=True)
     assert len(world.evidence) == 1
 
 
-def test_it_stops_even_if_the_reason_cannot_be_logged(world):
-    preempting(world)
+def test_the_active_deployment_is_stopped_even_if_the_reason_cannot_be_logged(world):
+    request_replacement(world)
     world.answer("logs.put_log_events", DENIED)
-    assert poll(world)[2] is world.deployment.stopped is True
+    assert poll_make_room(world).stopped is True
+    assert world.deployment.stopped is True
 
 
-def test_what_cannot_be_undone_any_more_goes_on_to_its_end(world):
+def test_an_irreversible_deployment_is_allowed_to_finish_after_its_handover(world):
     world.configure(irreversible=True)
-    preempting(world)
+    request_replacement(world)
     world.deployment.stages["AfterAllowTraffic"] = "Succeeded"
-    assert poll(world) == ("wait", DEPLOYMENT, False)
+    assert poll_make_room(world) == Room("wait", DEPLOYMENT, stopped=False)
     assert world.deployment.stopped is False
     world.succeed()
-    assert poll(world) == ("free", DEPLOYMENT, False)
+    assert poll_make_room(world) == Room("free", DEPLOYMENT, stopped=False)
 
 
-def test_an_outage_is_waited_for_and_named_after_an_hour(world):
-    preempting(world)
-    mend = world.answer("codedeploy.list_deployments", DOWN)
-    assert poll(world) == ("wait", "", False)
-    mend()
-    world.answer(STOP, DOWN)
+def test_make_room_waits_through_a_codedeploy_outage_and_fails_with_its_error_after_an_hour(world):
+    request_replacement(world)
+    restore = world.answer("codedeploy.list_deployments", DOWN)
+    assert poll_make_room(world) == Room("wait", deployment="", stopped=False)
+    restore()
+    world.answer(STOP_DEPLOYMENT, DOWN)
     for _ in range(ROOM_SECONDS // world.settings.poll_seconds - 1):
-        assert poll(world)[0] == "wait"
+        assert poll_make_room(world).decision == "wait"
     with pytest.raises(DeploymentActive, match="InternalError"):
-        poll(world)
+        poll_make_room(world)

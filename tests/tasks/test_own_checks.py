@@ -1,8 +1,7 @@
-"""Checks of a team's own: before users reach green, and at each step of the traffic."""
+"""Custom checks run before production traffic reaches green, and at each traffic step."""
 
 from __future__ import annotations
 
-import io
 import json
 from dataclasses import replace
 
@@ -12,59 +11,41 @@ from botocore.exceptions import ReadTimeoutError
 from quorumshift.config.checks import OwnCheck
 from quorumshift.ports.traffic import StatusSeen
 from tests.adapters.aws.api import refusal
-from tests.crash.scripted import DEPLOYMENT, DOWN, deployed
+from tests.crash.scripted import DEPLOYMENT, DOWN, run_deployment
 from tests.sample import SETTINGS
+from tests.tasks.stubs import payload, shift_traffic
 
-YES = {"ok": True, "reason": "40 orders placed"}
-NO = {"ok": False, "reason": "3 of 40 payments failed"}
-SMOKE = OwnCheck("smoke", function="orders-smoke:live", seconds=5)
-CART = OwnCheck("cart", path="/cart")
-TRIAL = "AfterAllowTestTraffic"
-
-
-def payload(answer):
-    """As Lambda returns it; a text is no JSON."""
-    if isinstance(answer, Exception):
-        return answer
-    text = answer if isinstance(answer, str) else json.dumps(answer)
-    failed = {"FunctionError": "Unhandled"} if "errorType" in text else {}
-    return {"StatusCode": 200, "Payload": io.BytesIO(text.encode()), **failed}
+PASS = {"ok": True, "reason": "40 orders placed"}
+FAIL = {"ok": False, "reason": "3 of 40 payments failed"}
+FUNCTION_CHECK = OwnCheck("smoke", function="orders-smoke:live", seconds=5)
+HTTP_CHECK = OwnCheck("cart", path="/cart")
+TEST_TRAFFIC_HOOK = "AfterAllowTestTraffic"
 
 
-def checked(world, answer, *checks, hook="BeforeAllowTraffic"):
-    """A deployment of a service with checks, whose function has this answer."""
-    world.configure(checks=checks or (SMOKE,))
-    world.answer("lambda.invoke", lambda **_: payload(answer() if callable(answer) else answer))
+def deploy_with_checks(world, response, *checks, hook="BeforeAllowTraffic"):
+    """Deploy up to ``hook``, with custom checks whose Lambda function returns ``response``."""
+    world.configure(checks=checks or (FUNCTION_CHECK,))
+    world.answer(
+        "lambda.invoke", lambda **_: payload(response() if callable(response) else response)
+    )
     world.deploy(hook)
 
 
-def shift(world, green):
-    """The traffic takes a step, and CodeDeploy shows it."""
-    world.service.lead({"blue": 100 - green, "green": green})
-    sets = [
-        {"taskSetLabel": group.title(), "trafficWeight": weight}
-        for group, weight in world.service.production.items()
-    ]
-    target = world.aws._target(DEPLOYMENT)
-    target["deploymentTarget"]["ecsTarget"]["taskSetsInfo"] = sets
-    world.answer("codedeploy.get_deployment_target", target)
+def shift_and_poll(world, green_percent=10):
+    shift_traffic(world, green_percent)
+    return world.run_state("PollDeployment")["meaning"]
 
 
-def poll(world, green=10):
-    shift(world, green)
-    return world.enter("PollDeployment")["meaning"]
+def list_check_events(world):
+    return [json.loads(call["Payload"]) for call in world.list_calls("invoke")]
 
 
-def events(world):
-    return [json.loads(call["Payload"]) for call in world.asked("invoke")]
-
-
-def test_before_users_reach_green_every_check_must_pass(world, site):
-    checked(world, YES, SMOKE, CART, hook=TRIAL)
-    assert world.hook() == "Succeeded"
-    assert site.asked[-1] == f"{SETTINGS.test_url}/cart"
-    assert world.asked("invoke")[0]["FunctionName"] == "orders-smoke:live"
-    assert events(world) == [
+def test_the_test_traffic_hook_runs_every_custom_check_and_logs_the_result(world, probe):
+    deploy_with_checks(world, PASS, FUNCTION_CHECK, HTTP_CHECK, hook=TEST_TRAFFIC_HOOK)
+    assert world.invoke_hook() == "Succeeded"
+    assert probe.requests[-1] == f"{SETTINGS.test_url}/cart"
+    assert world.list_calls("invoke")[0]["FunctionName"] == "orders-smoke:live"
+    assert list_check_events(world) == [
         {
             "service": "sample",
             "deployment": DEPLOYMENT,
@@ -74,59 +55,68 @@ def test_before_users_reach_green_every_check_must_pass(world, site):
             "testUrl": SETTINGS.test_url,
         }
     ]
-    assert world.evidence[0]["evidence"]["ownChecks"][0] == {"name": "smoke", **YES}
+    assert world.evidence[0]["evidence"]["ownChecks"][0] == {"name": "smoke", **PASS}
 
 
-def test_the_first_failure_ends_the_deployment_and_the_rest_is_not_asked(world, site):
-    checked(world, YES, replace(CART, status=204), SMOKE, hook=TRIAL)
-    assert world.hook() == "Failed"
-    assert events(world) == []
-    meaning = world.enter("PollDeployment")["meaning"]
-    assert meaning["decision"] == "failed"
-    assert meaning["error"] == "OwnCheckFailed"
-    assert "/cart: 200" in meaning["cause"]
+def test_the_first_failed_check_fails_the_deployment_and_skips_the_remaining_checks(world, probe):
+    """The HTTP check expects status 204, but gets 200."""
+    deploy_with_checks(
+        world, PASS, replace(HTTP_CHECK, status=204), FUNCTION_CHECK, hook=TEST_TRAFFIC_HOOK
+    )
+    assert world.invoke_hook() == "Failed"
+    assert list_check_events(world) == []
+    verdict = world.run_state("PollDeployment")["meaning"]
+    assert verdict["decision"] == "failed"
+    assert verdict["error"] == "OwnCheckFailed"
+    assert "/cart: 200" in verdict["cause"]
 
 
-def test_no_check_is_asked_about_green_that_does_not_answer(world, site):
-    checked(world, YES, hook=TRIAL)
-    site.broken = "/health"
-    assert world.hook() == "Failed"
-    assert events(world) == []
+def test_custom_checks_do_not_run_if_green_fails_its_health_check(world, probe):
+    deploy_with_checks(world, PASS, hook=TEST_TRAFFIC_HOOK)
+    probe.failing_url = "/health"
+    assert world.invoke_hook() == "Failed"
+    assert list_check_events(world) == []
 
 
-def test_a_check_may_use_all_of_its_time(world, site):
-    checked(world, YES, CART, hook=TRIAL)
-    site.status = lambda url, seconds: world.sleep(seconds) or StatusSeen(200, url)
-    assert world.hook() == "Succeeded"
+def test_a_check_that_takes_exactly_its_timeout_passes(world, probe):
+    deploy_with_checks(world, PASS, HTTP_CHECK, hook=TEST_TRAFFIC_HOOK)
+    probe.status = lambda url, seconds: world.sleep(seconds) or StatusSeen(200, url)
+    assert world.invoke_hook() == "Succeeded"
 
 
 @pytest.mark.parametrize("logs_are_down", [False, True])
 def test_while_codedeploy_shifts_the_traffic_each_step_is_checked_once(world, logs_are_down):
-    checked(world, YES)
+    """Polls don't run the checks at 0% or 100%."""
+    deploy_with_checks(world, PASS)
     if logs_are_down:
         world.answer("logs.put_log_events", DOWN)
-    assert {poll(world, green)["decision"] for green in (0, 0, 10, 10, 20, 20, 100)} == {"wait"}
-    asked = [(one["stage"], one["greenPercent"]) for one in events(world)]
-    assert asked == [("production", 10), ("production", 20)]
-    assert [one["name"] for one in world.state["observation"]["checks"]] == ["AllowTraffic"]
+    assert {
+        shift_and_poll(world, green_percent)["decision"]
+        for green_percent in (0, 0, 10, 10, 20, 20, 100)
+    } == {"wait"}
+    checked_steps = [(entry["stage"], entry["greenPercent"]) for entry in list_check_events(world)]
+    assert checked_steps == [("production", 10), ("production", 20)]
+    assert [entry["name"] for entry in world.state["observation"]["checks"]] == ["AllowTraffic"]
 
 
-def test_a_failure_between_two_steps_rolls_back_and_its_reason_stays_text(world):
-    checked(world, {"ok": False, "reason": "\x1b[2J3 of 40\n payments failed" + "!" * 1000})
-    meaning = poll(world)
-    assert meaning["decision"] == "danger"
-    assert meaning["error"] == "OwnCheckFailed"
-    world.enter("StopDeployment")
+def test_a_failed_check_during_the_shift_rolls_back_with_an_escaped_and_shortened_reason(world):
+    deploy_with_checks(
+        world, {"ok": False, "reason": "\x1b[2J3 of 40\n payments failed" + "!" * 1000}
+    )
+    verdict = shift_and_poll(world)
+    assert verdict["decision"] == "danger"
+    assert verdict["error"] == "OwnCheckFailed"
+    world.run_state("StopDeployment")
     world.sleep(10)
-    assert world.enter("VerifyRollback")["error"] == "OwnCheckFailed"
-    world.enter("NotifyRolledBack")
+    assert world.run_state("VerifyRollback")["error"] == "OwnCheckFailed"
+    world.run_state("NotifyRolledBack")
     (message,) = world.messages
     assert "\\x1b[2J3 of 40 payments failed!" in message
     assert "!" * 300 not in message
 
 
 @pytest.mark.parametrize(
-    ("answer", "seen"),
+    ("response", "cause"),
     [
         (refusal("ResourceNotFoundException"), "ResourceNotFoundException"),
         (ReadTimeoutError(endpoint_url="https://lambda"), "Read timeout"),
@@ -136,52 +126,60 @@ def test_a_failure_between_two_steps_rolls_back_and_its_reason_stays_text(world)
         ({"ok": "yes"}, '{"ok": "yes"}'),
     ],
 )
-def test_no_answer_is_retried_and_then_fails(world, answer, seen):
-    checked(world, answer)
-    meaning = poll(world)
-    assert meaning["error"] == "OwnCheckFailed"
-    assert len(events(world)) == 5
-    assert seen in meaning["cause"]
+def test_a_check_without_a_valid_response_fails_after_five_attempts(world, response, cause):
+    deploy_with_checks(world, response)
+    verdict = shift_and_poll(world)
+    assert verdict["error"] == "OwnCheckFailed"
+    assert len(list_check_events(world)) == 5
+    assert cause in verdict["cause"]
 
 
-def test_the_answer_to_a_retry_counts(world):
-    answers = [YES, refusal("TooManyRequestsException")]
-    checked(world, answers.pop)
-    assert poll(world)["decision"] == "wait"
-    assert answers == []
+def test_a_throttled_check_passes_if_its_retry_passes(world):
+    """The responses are used from last to first. ``wait`` means that the deployment continues."""
+    responses = [PASS, refusal("TooManyRequestsException")]
+    deploy_with_checks(world, responses.pop)
+    assert shift_and_poll(world)["decision"] == "wait"
+    assert responses == []
 
 
-def test_a_pass_that_comes_too_late_fails(world):
-    checked(world, lambda: world.sleep(6) or YES)
-    assert poll(world)["error"] == "OwnCheckFailed"
+def test_a_check_that_passes_after_its_timeout_counts_as_failed(world):
+    """The check takes 6 seconds, and its timeout is 5."""
+    deploy_with_checks(world, lambda: world.sleep(6) or PASS)
+    assert shift_and_poll(world)["error"] == "OwnCheckFailed"
 
 
-def test_a_failure_that_comes_after_the_success_changes_nothing(world):
-    checked(world, lambda: world.succeed() or NO)
-    assert poll(world, 90)["decision"] == "succeeded"
+def test_a_check_that_fails_after_the_deployment_has_succeeded_is_ignored(world):
+    deploy_with_checks(world, lambda: world.succeed() or FAIL)
+    assert shift_and_poll(world, green_percent=90)["decision"] == "succeeded"
 
 
-def test_a_rollback_past_the_alarms_asks_no_check(world):
-    """What fires may be what the check needs, too."""
-    checked(world, NO, hook=TRIAL)
+def test_a_rollback_that_ignores_alarms_also_skips_the_custom_checks(world):
+    """Whatever triggered the alarms could make the checks fail too."""
+    deploy_with_checks(world, FAIL, hook=TEST_TRAFFIC_HOOK)
     world.deployment.ignores_alarms = True
-    assert world.hook() == "Succeeded"
-    assert poll(world)["decision"] == "wait"
-    assert events(world) == []
+    assert world.invoke_hook() == "Succeeded"
+    assert shift_and_poll(world)["decision"] == "wait"
+    assert list_check_events(world) == []
 
 
 @pytest.mark.parametrize(
-    ("last", "end"), [(YES, ("Deployed", "")), (NO, ("RolledBack", "OwnCheckFailed"))]
+    ("response_at_half", "end"),
+    [
+        pytest.param(PASS, ("Deployed", ""), id="passes at 50%"),
+        pytest.param(FAIL, ("RolledBack", "OwnCheckFailed"), id="fails at 50%"),
+    ],
 )
-def test_ecs_has_the_hook_check_before_each_further_step_and_no_poll_does(last, end):
-    asked = []
+def test_with_ecs_checks_run_once_per_traffic_step_and_a_failure_rolls_back(response_at_half, end):
+    checked_percents = []
 
     def invoke(Payload, **_):
-        asked.append(json.loads(Payload)["greenPercent"])
-        return payload(last if asked[-1] == 50 else YES)
+        checked_percents.append(json.loads(Payload)["greenPercent"])
+        return payload(response_at_half if checked_percents[-1] == 50 else PASS)
 
-    world = deployed(
-        "", lambda w, *_: w.answer("lambda.invoke", invoke), engine="ecs", checks=(SMOKE,)
+    world = run_deployment(
+        before=lambda world, *_: world.answer("lambda.invoke", invoke),
+        engine="ecs",
+        checks=(FUNCTION_CHECK,),
     )
     assert world.end == end
-    assert asked == [0, 10, 50]
+    assert checked_percents == [0, 10, 50]

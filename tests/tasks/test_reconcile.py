@@ -1,4 +1,4 @@
-"""Between deployments: a task is lost, ECS starts another, and the vote follows."""
+"""When ECS replaces a lost task between deployments, a handover gives the new task its vote."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from tests.crash.scripted import (
 from tests.sample import DEFINITION, SETTINGS
 
 
-def reconcile(world):
-    """The name of the handover that an event of ECS starts; empty: none."""
+def start_reconciliation(world):
+    """Send ``Reconcile`` an ECS event. Return the name of the handover that it starts, if any."""
     return world.call("Reconcile", {"source": "aws.ecs"})["started"]
 
 
@@ -27,135 +27,138 @@ def replace_tasks(world, *lost):
     world.sleep(20)
 
 
-def timed(world):
-    """How the newest handover ends, and after how many seconds."""
+def time_handover(world):
+    """Run the latest handover, and return its final decision and how many seconds it took."""
     began = world.hub.now
-    return world.hand_over().ended.state["plan"]["decision"], world.hub.now - began
+    return world.run_handover().ended.state["plan"]["decision"], world.hub.now - began
 
 
 @pytest.mark.parametrize("lost", [B1, B2], ids=["leader", "follower"])
 def test_the_vote_of_a_lost_task_goes_to_its_replacement(world, lost):
     replace_tasks(world, lost)
-    assert [reconcile(world)] == [*world.handovers]
-    assert world.hand_over().ended.at == "VotesInPlace"
+    assert [start_reconciliation(world)] == [*world.handovers]
+    assert world.run_handover().ended.at == "VotesInPlace"
     assert world.locked == world.voters == {*BLUE, G1} - {lost}
     assert world.messages == []
-    assert reconcile(world) == ""
+    assert start_reconciliation(world) == ""
 
 
-def test_the_end_of_the_handover_leaves_every_vote_locked(world):
+def test_concluding_a_handover_locks_a_voter_that_has_lost_its_lock(world):
     replace_tasks(world, B2)
-    reconcile(world)
-    state = world.hand_over(until="Conclude").data
+    start_reconciliation(world)
+    state = world.run_handover(until="Conclude").data
     world.service.lock(world.task(B3), None)
     world.call("Conclude", state)
     assert world.locked == world.voters
 
 
-def test_the_same_situation_starts_one_handover(world):
+def test_two_events_about_the_same_lost_task_start_one_handover(world):
     replace_tasks(world, B2)
-    world.answer("stepfunctions.list_executions", {"executions": []})  # when two come at once
-    assert {reconcile(world) for _ in range(2)} == {*world.handovers}
+    world.answer("stepfunctions.list_executions", {"executions": []})  # as if simultaneous
+    assert {start_reconciliation(world) for _ in range(2)} == {*world.handovers}
     assert len(world.handovers) == 1
 
 
-def test_nothing_starts_beside_another_handover_or_a_deployment(world):
+def test_no_reconciliation_starts_during_another_handover_or_a_deployment(world):
     replace_tasks(world, B2)
     other = world.machines.start("handover", "d-9-blue-1", "{}")
-    assert reconcile(world) == ""
+    assert start_reconciliation(world) == ""
     world.machines.stop(other)
     world.deploy("BeforeInstall")
-    assert reconcile(world) == ""
+    assert start_reconciliation(world) == ""
 
 
-def test_a_deployment_that_begins_meanwhile_ends_it_and_keeps_its_locks(world):
+def test_a_reconciliation_changes_no_votes_or_locks_once_a_deployment_has_started(world):
     replace_tasks(world, B2)
-    reconcile(world)
+    start_reconciliation(world)
     world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
     world.reach("BeforeInstall")
     world.lock(B1, B3)
-    world.hand_over()
+    world.run_handover()
     assert world.voters == {*BLUE}
     assert world.locked == {B1, B3}
 
 
-def test_a_handover_that_cannot_be_started_raises(world):
+def test_reconcile_raises_if_it_is_not_allowed_to_start_the_handover(world):
     replace_tasks(world, B2)
     world.answer("stepfunctions.start_execution", DENIED)
     with pytest.raises(Exception, match="AccessDenied"):
-        reconcile(world)
+        start_reconciliation(world)
 
 
-def test_a_quorum_that_cannot_come_back_is_reported_quickly_and_once(world):
+def test_a_permanent_quorum_loss_is_reported_once_without_waiting_for_the_deadline(world):
     replace_tasks(world, B2)
-    reconcile(world)
+    start_reconciliation(world)
     replace_tasks(world, B3)  # a crash, and a lost zone a moment later
-    decision, took = timed(world)
+    decision, seconds = time_handover(world)
     assert decision == "blocked"
-    assert took < SETTINGS.policy.settle_deadline_seconds
-    assert reconcile(world)
-    world.hand_over()
+    assert seconds < SETTINGS.policy.settle_deadline_seconds
+    assert start_reconciliation(world)
+    world.run_handover()
     replace_tasks(world, G1, G2)  # they cannot join, and are replaced again and again
-    assert reconcile(world) == ""
+    assert start_reconciliation(world) == ""
     (message,) = world.messages
     assert "quorumshift recover" in message
 
 
-def test_a_message_that_could_not_be_sent_is_sent_by_the_next_try(world):
+def test_the_quorum_loss_notification_is_retried_if_sns_fails_once(world):
     replace_tasks(world, B2, B3)
-    reconcile(world)
-    mend = world.answer("sns.publish", lambda **_: mend() or DOWN)
-    world.hand_over()
-    assert len(world.asked("publish")) == 2
+    start_reconciliation(world)
+    restore = world.answer("sns.publish", lambda **_: restore() or DOWN)
+    world.run_handover()
+    assert len(world.list_calls("publish")) == 2
     assert len(world.messages) == 1
 
 
-def test_an_unreachable_voter_whose_task_runs_keeps_its_vote_without_a_quorum(world):
+def test_with_one_voter_lost_and_one_unreachable_both_are_reported_and_neither_is_removed(world):
     world.silence(B3)
     replace_tasks(world, B2)
-    reconcile(world)
-    assert timed(world)[0] == "blocked"
+    start_reconciliation(world)
+    assert time_handover(world)[0] == "blocked"
     assert world.voters == {*BLUE}
     (message,) = world.messages
     assert B2 in message
     assert B3 in message
 
 
-def test_an_unreachable_voter_is_reported_within_the_settle_deadline_and_once(world):
+def test_an_unreachable_voter_is_reported_once_at_the_settle_deadline_and_keeps_its_vote(world):
     world.silence(B3)
-    reconcile(world)
-    decision, took = timed(world)
+    start_reconciliation(world)
+    decision, seconds = time_handover(world)
     assert decision == "blocked"
-    assert 0 <= took - SETTINGS.policy.settle_deadline_seconds < 15
+    assert 0 <= seconds - SETTINGS.policy.settle_deadline_seconds < 15
     (message,) = world.messages
     assert B3 in message
-    assert reconcile(world) == ""
+    assert start_reconciliation(world) == ""
     assert world.voters == {*BLUE}
 
 
-@pytest.mark.parametrize("silent", [(B3,), (B2, B3)])
-def test_voters_that_come_back_are_not_reported_and_may_be_later(world, silent):
-    """The containers restart in their tasks, with their disks."""
-    world.silence(*silent)
-    assert reconcile(world)
-    world.hub.after(8, lambda: world.silence(*silent, up=True))
-    world.hand_over(until="Act")
-    assert timed(world)[0] == "done"
+@pytest.mark.parametrize("unresponsive", [(B3,), (B2, B3)], ids=["one voter", "two voters"])
+def test_a_brief_voter_outage_is_not_reported_and_a_later_one_is_reconciled_again(
+    world, unresponsive
+):
+    """The containers restart within their tasks after 8 seconds, and keep their disks."""
+    world.silence(*unresponsive)
+    assert start_reconciliation(world)
+    world.hub.after(8, lambda: world.silence(*unresponsive, up=True))
+    world.run_handover(until="Act")
+    assert time_handover(world)[0] == "done"
     assert world.messages == []
     assert world.voters == {*BLUE}
-    world.silence(*silent)
-    assert reconcile(world)
+    world.silence(*unresponsive)
+    assert start_reconciliation(world)
 
 
 def test_a_voter_whose_task_is_not_listed_for_a_moment_keeps_its_vote(world):
-    reconcile(world)
+    start_reconciliation(world)
     stale = {"taskArns": [f"arn:{B1}", f"arn:{B2}"]}
-    world.hub.after(5, world.answer("ecs.list_tasks", stale))
-    world.hand_over()
+    restore = world.answer("ecs.list_tasks", stale)
+    world.hub.after(5, restore)
+    world.run_handover()
     assert world.voters == {*BLUE}
 
 
 def test_too_few_tasks_to_replace_a_voter_are_reported(world):
     world.service.scale(2)
-    assert reconcile(world) == ""
+    assert start_reconciliation(world) == ""
     assert len(world.messages) == 1

@@ -1,6 +1,6 @@
-"""The watchdog cleans up after executions and hooks that were ended from outside.
+"""The watchdog cleans up after executions and hooks that were aborted, timed out or crashed.
 
-The matrix stops both executions at every second; here is what it does not tell apart.
+The crash matrix aborts both executions at every second. These tests cover what it doesn't check.
 """
 
 from __future__ import annotations
@@ -16,178 +16,204 @@ from tasks.wiring import evidence
 from tests.crash.scripted import B1, BLUE, DENIED, DEPLOYMENT, DOWN, G1
 from tests.crash.world import status_changed
 from tests.sample import ACCOUNT, EXECUTION
-from tests.tasks.conftest import BY_ECS
+from tests.tasks.conftest import ECS_ENGINE
 
 
-def ended(world, one, status, **detail):
-    """The execution ends, and the watchdog gets EventBridge's event."""
-    world.machines.stop(one, status)
-    event = status_changed(one)
+def end_and_run_watchdog(world, execution, status, **detail):
+    """End the execution, send EventBridge's event to the watchdog, and return its result."""
+    world.machines.stop(execution, status)
+    event = status_changed(execution)
     return world.call("Watchdog", event | {"detail": event["detail"] | detail})
 
 
 @pytest.mark.parametrize("status", ["ABORTED", "TIMED_OUT", "FAILED"])
-def test_the_deployment_of_a_dead_execution_is_stopped_and_its_votes_go_back(world, status):
+def test_the_watchdog_stops_a_dead_executions_deployment_and_starts_a_handover_to_blue(
+    world, status
+):
     world.deploy()
-    assert ended(world, world.first, status)["touched"]
+    assert end_and_run_watchdog(world, world.first, status)["touched"]
     assert world.deployment.stopped is True
     assert [*world.handovers] == ["blue-1"]
     (message,) = world.messages
     assert DEPLOYMENT in message
 
 
-def test_an_execution_that_has_cleaned_up_is_left_alone(world):
+def test_the_watchdog_does_nothing_if_the_execution_has_finished_its_own_rollback(world):
     world.deploy()
     world.stop()
     world.sleep(10)
-    world.enter("PollDeployment")
-    world.enter("VerifyRollback")
-    assert not ended(world, world.first, "FAILED")["touched"]
+    world.run_state("PollDeployment")
+    world.run_state("VerifyRollback")
+    assert not end_and_run_watchdog(world, world.first, "FAILED")["touched"]
     assert world.handovers == {}
     assert world.messages == []
 
 
 @pytest.mark.parametrize(
-    ("members", "locked", "handovers"), [((), {*BLUE}, []), ((G1,), {G1}, ["blue-1"])]
+    ("members", "locked", "handovers"),
+    [
+        pytest.param((), {*BLUE}, [], id="green never joined"),
+        pytest.param((G1,), {G1}, ["blue-1"], id="green has joined"),
+    ],
 )
-def test_green_stays_locked_only_until_the_votes_are_back(world, members, locked, handovers):
-    """No function could run: the deployment has ended, and its locks are still there."""
+def test_after_a_stop_the_watchdog_unlocks_a_green_task_unless_it_is_still_a_member(
+    world, members, locked, handovers
+):
+    """The deployment ended while no function could run, so G1 still has its lock."""
     world.deploy()
     world.admit(*members)
     world.lock(G1)
     world.deployment.status = "Stopped"
-    ended(world, world.first, "FAILED")
+    end_and_run_watchdog(world, world.first, "FAILED")
     assert world.locked == locked
     assert [*world.handovers] == handovers
     assert len(world.messages) == 1
 
 
-@pytest.mark.parametrize("left", [0, 20])
-def test_without_a_deployment_it_waits_while_one_may_appear_and_touches_nothing(world, left):
+@pytest.mark.parametrize("seconds_left", [0, 20])
+def test_the_watchdog_waits_for_an_in_flight_deployment_and_does_nothing_if_none_appears(
+    world, seconds_left
+):
+    """A deployment can still appear up to ``IN_FLIGHT_SECONDS`` after its execution was aborted."""
     world.validate()
     world.lock(B1)
     now = world.hub.now
-    found = ended(world, world.first, "ABORTED", stopDate=(now + left - IN_FLIGHT_SECONDS) * 1000)
-    assert world.hub.now == pytest.approx(now + left, abs=0.5)
-    assert found["touched"] is False
+    result = end_and_run_watchdog(
+        world, world.first, "ABORTED", stopDate=(now + seconds_left - IN_FLIGHT_SECONDS) * 1000
+    )
+    assert world.hub.now == pytest.approx(now + seconds_left, abs=0.5)
+    assert result["touched"] is False
     assert world.locked == {B1}
     assert world.handovers == {}
 
 
-def test_a_deployment_that_succeeded_meanwhile_is_not_rolled_back(world):
+def test_the_watchdog_does_not_roll_back_a_deployment_that_has_succeeded(world):
     world.deploy()
     world.succeed()
-    ended(world, world.first, "ABORTED")
-    assert world.asked("stop_deployment") == []
+    end_and_run_watchdog(world, world.first, "ABORTED")
+    assert world.list_calls("stop_deployment") == []
     assert world.handovers == {}
 
 
-def test_the_votes_stay_with_a_deployment_that_could_not_be_stopped(world):
+def test_the_watchdog_starts_no_handover_if_it_cannot_stop_the_deployment(world):
     world.deploy()
     world.answer("codedeploy.stop_deployment", DENIED)
-    ended(world, world.first, "ABORTED")
+    end_and_run_watchdog(world, world.first, "ABORTED")
     assert world.handovers == {}
 
 
-def test_the_votes_of_an_ended_deployment_go_back_though_a_later_call_fails(world):
+def test_the_watchdog_starts_a_handover_to_blue_even_if_rereading_the_deployment_fails(world):
     world.deploy()
     world.admit(G1)
     world.stop()
-    known = world.aws.operations["codedeploy"]["get_deployment"](DEPLOYMENT)
-    replies = iter([known, Transient("down")])
-    world.answer("codedeploy.get_deployment", lambda **_: next(replies, known))
-    assert "down" in ended(world, world.first, "ABORTED")["cause"]
+    stopped_deployment = world.aws.operations["codedeploy"]["get_deployment"](DEPLOYMENT)
+    replies = iter([stopped_deployment, Transient("down")])
+    world.answer("codedeploy.get_deployment", lambda **_: next(replies, stopped_deployment))
+    assert "down" in end_and_run_watchdog(world, world.first, "ABORTED")["cause"]
     assert [*world.handovers] == ["blue-1"]
 
 
-@BY_ECS
+@ECS_ENGINE
 @pytest.mark.parametrize(
-    ("given", "known"),
+    ("execution_input", "is_valid"),
     [
-        ('{"image": "v9", "initiator": "ada", "deploymentConfig": "linear:7%/2m"}', True),
-        ('{"imgae": "v9", "initiator": "ada"}', False),
-        ("", False),
-        (None, False),
+        pytest.param(
+            '{"image": "v9", "initiator": "ada", "deploymentConfig": "linear:7%/2m"}',
+            True,
+            id="valid",
+        ),
+        pytest.param('{"imgae": "v9", "initiator": "ada"}', False, id="misspelled key"),
+        pytest.param("", False, id="empty"),
+        pytest.param(None, False, id="missing"),
     ],
 )
-def test_the_message_says_who_asked_for_what_if_that_is_known(world, given, known):
+def test_the_notification_has_the_image_and_initiator_only_if_the_input_is_valid(
+    world, execution_input, is_valid
+):
     world.validate()
-    ended(world, world.first, "ABORTED", input=given)
+    end_and_run_watchdog(world, world.first, "ABORTED", input=execution_input)
     (message,) = world.messages
-    assert ("v9" in message) == known
-    assert (" ada" in message) == known
+    assert ("v9" in message) == is_valid
+    assert (" ada" in message) == is_valid
     assert EXECUTION["id"] in message
 
 
-def test_a_stopped_execution_that_is_redriven_starts_nothing_new(world):
+def test_a_redriven_execution_adopts_its_stopped_deployment_instead_of_creating_another(world):
     world.deploy()
-    ended(world, world.first, "ABORTED")
-    assert world.enter("CreateDeployment")["adopted"] is True
-    assert world.asked("create_deployment") == []
-    assert world.enter("PollDeployment")["meaning"]["decision"] == "failed"
+    end_and_run_watchdog(world, world.first, "ABORTED")
+    assert world.run_state("CreateDeployment")["adopted"] is True
+    assert world.list_calls("create_deployment") == []
+    assert world.run_state("PollDeployment")["meaning"]["decision"] == "failed"
 
 
-def handover(world, **changed):
+def start_handover(world, **overrides):
     world.deploy()
-    world.hook(hookDetails={"waited": 300})
-    one = world.handovers["green"]
-    one.given = json.dumps(json.loads(one.given) | changed)
-    return one
+    world.invoke_hook(hookDetails={"waited": 300})
+    execution = world.handovers["green"]
+    execution.given = json.dumps(json.loads(execution.given) | overrides)
+    return execution
 
 
 @pytest.mark.parametrize(
-    ("status", "age", "detail", "fate"),
+    ("status", "age_seconds", "detail", "fate"),
     [
-        ("ABORTED", LONGEST_SECONDS, {}, "resume"),
-        ("ABORTED", LONGEST_SECONDS + 1, {}, "answer"),
-        ("ABORTED", 0, {"redriveCount": 1}, "answer"),  # DescribeExecution may be out of date
-        ("TIMED_OUT", 0, {}, "answer"),
-        ("FAILED", 0, {}, "answer"),
-        ("FAILED", 0, {"input": None}, "nothing"),
+        pytest.param("ABORTED", LONGEST_SECONDS, {}, "resume", id="aborted"),
+        pytest.param("ABORTED", LONGEST_SECONDS + 1, {}, "answer", id="too old to resume"),
+        pytest.param("ABORTED", 0, {"redriveCount": 1}, "answer", id="already resumed"),
+        pytest.param("TIMED_OUT", 0, {}, "answer", id="timed out"),
+        pytest.param("FAILED", 0, {}, "answer", id="failed"),
+        pytest.param("FAILED", 0, {"input": None}, "nothing", id="no input to identify the hook"),
     ],
 )
-def test_a_dead_handover_is_resumed_once_or_answered_for(world, status, age, detail, fate):
-    one = handover(world)
+def test_the_watchdog_resumes_a_recently_aborted_handover_once_and_otherwise_fails_the_hook(
+    world, status, age_seconds, detail, fate
+):
+    """The fate ``answer`` means reporting a failure to CodeDeploy. The redrive count comes from the
+    event, because DescribeExecution may be out of date."""
+    execution = start_handover(world)
     world.sleep(1)
-    began = (world.hub.now - age) * 1000
-    assert ended(world, one, status, startDate=began, **detail)["fate"] == fate
-    assert (one.redrives, len(world.messages)) == ((1, 1) if fate == "resume" else (0, 0))
-    assert world.heard == ("Failed" if fate == "answer" else "")
+    began = (world.hub.now - age_seconds) * 1000
+    assert end_and_run_watchdog(world, execution, status, startDate=began, **detail)["fate"] == fate
+    assert (execution.redrives, len(world.messages)) == ((1, 1) if fate == "resume" else (0, 0))
+    assert world.reported_status == ("Failed" if fate == "answer" else "")
 
 
 @pytest.mark.parametrize("call", ["codedeploy.get_deployment", "stepfunctions.redrive_execution"])
-def test_codedeploy_is_answered_if_the_handover_cannot_be_resumed(world, call):
-    one = handover(world)
+def test_the_watchdog_fails_the_hook_if_it_cannot_resume_the_handover(world, call):
+    execution = start_handover(world)
     world.answer(call, DENIED)
-    ended(world, one, "ABORTED")
-    assert one.redrives == 0
-    assert world.heard == "Failed"
+    end_and_run_watchdog(world, execution, "ABORTED")
+    assert execution.redrives == 0
+    assert world.reported_status == "Failed"
 
 
 @pytest.mark.parametrize("status", ["ABORTED", "FAILED"])
-def test_a_handover_that_has_answered_is_left_alone(world, status):
-    one = handover(world)
+def test_the_watchdog_ignores_a_handover_that_has_already_completed_its_hook(world, status):
+    execution = start_handover(world)
     world.deployment.stages["AfterAllowTraffic"] = "Succeeded"
-    ended(world, one, status)
-    assert one.redrives == 0
-    assert world.heard == ""
+    end_and_run_watchdog(world, execution, status)
+    assert execution.redrives == 0
+    assert world.reported_status == ""
     assert world.evidence == []
 
 
-def test_a_reverse_handover_is_resumed_once_and_nobody_is_answered(world):
-    one = handover(world, goal="blue", lifecycleEventHookExecutionId="")
+def test_an_aborted_handover_to_blue_is_resumed_once_and_logs_no_hook_failure(world):
+    execution = start_handover(world, goal="blue", lifecycleEventHookExecutionId="")
     world.stop()
-    mend = world.answer("stepfunctions.redrive_execution", DOWN)
+    restore = world.answer("stepfunctions.redrive_execution", DOWN)
     with pytest.raises(Transient):  # so Lambda tries again
-        ended(world, one, "ABORTED")
-    mend()
-    assert [ended(world, one, "ABORTED")["fate"] for _ in range(2)] == ["resume", "nothing"]
-    assert one.redrives == 1
+        end_and_run_watchdog(world, execution, "ABORTED")
+    restore()
+    assert [end_and_run_watchdog(world, execution, "ABORTED")["fate"] for _ in range(2)] == [
+        "resume",
+        "nothing",
+    ]
+    assert execution.redrives == 1
     assert world.evidence == []
 
 
 @pytest.mark.parametrize(
-    ("status", "error", "cause", "named"),
+    ("status", "error", "cause", "expected_text"),
     [
         ("FAILED", "HandedBack", "g2 is gone", "g2 is gone"),
         ("FAILED", "Transient", '{"errorMessage": "no reply"}', "Transient: no reply"),
@@ -195,60 +221,82 @@ def test_a_reverse_handover_is_resumed_once_and_nobody_is_answered(world):
         ("TIMED_OUT", None, None, "TIMED_OUT"),
     ],
 )
-def test_if_the_handover_logged_no_reason_its_end_is_the_reason(world, status, error, cause, named):
-    ended(world, handover(world), status, error=error, cause=cause)
+def test_the_watchdog_logs_the_executions_error_if_the_handover_logged_no_reason(
+    world, status, error, cause, expected_text
+):
+    end_and_run_watchdog(world, start_handover(world), status, error=error, cause=cause)
     (logged,) = world.evidence
     assert logged["name"] == "AfterAllowTraffic"
     assert logged["passed"] is False
-    assert named in logged["reason"]
+    assert expected_text in logged["reason"]
 
 
-@BY_ECS
-@pytest.mark.parametrize("passed", [False, True])
-def test_the_reason_that_the_handover_gave_is_kept(world, passed):
+@ECS_ENGINE
+@pytest.mark.parametrize("logged_success_first", [False, True])
+def test_the_watchdog_does_not_overwrite_the_reason_that_a_failed_handover_logged(
+    world, logged_success_first
+):
     """ECS learns of a failure only after the handover's end."""
-    one = handover(world)
-    state = world.hand_over(until="AnswerSucceeded").data
-    if passed:
+    execution = start_handover(world)
+    state = world.run_handover(until="AnswerSucceeded").data
+    if logged_success_first:
         world.call("AnswerSucceeded", state)
     world.call("Conclude", state | {"failure": {"Error": "Died", "Cause": "its own reason"}})
-    ended(world, one, "FAILED")
-    (read,) = evidence().read(DEPLOYMENT)
-    assert "its own reason" in read.reason
+    end_and_run_watchdog(world, execution, "FAILED")
+    (result,) = evidence().read(DEPLOYMENT)
+    assert "its own reason" in result.reason
 
 
-@BY_ECS
+@ECS_ENGINE
 @pytest.mark.parametrize("status", ["FAILED", "TIMED_OUT", "ABORTED"])
-def test_a_try_to_bring_the_votes_to_blue_before_ecs_goes_on_fails_nothing(world, status):
-    """The hook starts the next try. A failure in the log would have the deployment stopped."""
-    one = handover(world, goal="blue")
-    one.name = f"{DEPLOYMENT}-blue"
-    assert ended(world, one, status)["fate"] == "nothing"
+def test_with_ecs_the_watchdog_ignores_a_failed_handover_to_blue_that_the_hook_will_retry(
+    world, status
+):
+    """Logging a failure would get the deployment stopped."""
+    execution = start_handover(world, goal="blue")
+    execution.name = f"{DEPLOYMENT}-blue"
+    assert end_and_run_watchdog(world, execution, status)["fate"] == "nothing"
     assert world.evidence == []
 
 
 @pytest.mark.parametrize(
-    ("context", "payload", "named", "error"),
+    ("context", "payload", "expected_text", "error"),
     [
-        (
+        pytest.param(
             {},
             {"errorType": "MemoryError", "errorMessage": "full"},
             "MemoryError: full",
             "CheckFailed",
+            id="out of memory",
         ),
-        ({"condition": "EventAgeExceeded"}, {}, "EventAgeExceeded", "CheckFailed"),
-        ({}, None, "Unknown", "CheckFailed"),
-        ({"approximateInvokeCount": 3}, {"errorType": "Transient"}, "3 attempts", "CheckNotMade"),
-        ({}, {"errorType": "Transient"}, "AWS", "CheckNotMade"),
+        pytest.param(
+            {"condition": "EventAgeExceeded"},
+            {},
+            "EventAgeExceeded",
+            "CheckFailed",
+            id="event expired",
+        ),
+        pytest.param({}, None, "Unknown", "CheckFailed", id="no details"),
+        pytest.param(
+            {"approximateInvokeCount": 3},
+            {"errorType": "Transient"},
+            "3 attempts",
+            "CheckNotMade",
+            id="outage with an attempt count",
+        ),
+        pytest.param({}, {"errorType": "Transient"}, "AWS", "CheckNotMade", id="outage"),
     ],
 )
-def test_it_answers_for_a_hook_that_has_died(world, context, payload, named, error):
+def test_the_watchdog_fails_a_hook_whose_function_crashed_and_reports_why(
+    world, context, payload, expected_text, error
+):
+    """Lambda sends the watchdog a record of each asynchronous invocation that it gives up on."""
     world.deploy("AfterInstall")
     function = f"arn:aws:lambda:us-east-1:{ACCOUNT}:function:sample-after-install:$LATEST"
     record = {"requestContext": {"functionArn": function, **context}, "requestPayload": world.event}
     world.call("Watchdog", record | ({} if payload is None else {"responsePayload": payload}))
-    assert world.heard == "Failed"
+    assert world.reported_status == "Failed"
     assert world.evidence[0]["name"] == "AfterInstall"
-    meaning = world.enter("PollDeployment")["meaning"]
-    assert meaning["error"] == error
-    assert named in meaning["cause"]
+    verdict = world.run_state("PollDeployment")["meaning"]
+    assert verdict["error"] == error
+    assert expected_text in verdict["cause"]

@@ -9,139 +9,169 @@ from quorumshift.domain.errors import ChangeRefused, RollbackFailed, Transient
 from quorumshift.domain.handover.locks import RENEWED_TIMES
 from tests.crash.aws import ALARM
 from tests.crash.engine import Deployment
-from tests.crash.scripted import B1, B2, G1, deployed
+from tests.crash.scripted import B1, B2, G1, run_deployment
 from tests.sample import SETTINGS
 
-WHOLE = SETTINGS.policy.lock_minutes
-GET = "codedeploy.get_deployment"
+FULL_LOCK_MINUTES = SETTINGS.policy.lock_minutes
+GET_DEPLOYMENT = "codedeploy.get_deployment"
 
 
-def poll(world, **state):
+def poll_deployment(world, **state):
     world.state |= state
-    return world.enter("PollDeployment")
+    return world.run_state("PollDeployment")
 
 
 def test_a_poll_observes_alarms_lost_tasks_checks_and_the_cluster(world):
     world.deploy("BeforeInstall")
-    world.hook()
+    world.invoke_hook()
     world.reach("AfterInstall")
     world.lose(G1)
     describe = world.aws.operations["ecs"]["describe_tasks"]
     crashed = {"stopCode": "EssentialContainerExited"}
     world.answer(
         "ecs.describe_tasks",
-        lambda **its: {"tasks": [one | crashed for one in describe(**its)["tasks"]]},
+        lambda **request: {"tasks": [item | crashed for item in describe(**request)["tasks"]]},
     )
-    seen = poll(world)
-    assert [one["name"] for one in seen["alarms"]] == [ALARM]
-    assert [one["name"] for one in seen["checks"]] == ["BeforeInstall"]
-    assert len(seen["failures"]) == 1
-    assert seen["verdict"]["decision"] == "proceed"
+    observation = poll_deployment(world)
+    assert [item["name"] for item in observation["alarms"]] == [ALARM]
+    assert [item["name"] for item in observation["checks"]] == ["BeforeInstall"]
+    assert len(observation["failures"]) == 1
+    assert observation["verdict"]["decision"] == "proceed"
 
 
-def test_without_an_answer_of_aws_only_the_time_moves_on(world):
+def test_a_failed_poll_keeps_the_last_observation_and_records_the_time_and_error(world):
+    """``unseen`` holds the error, and ``waited`` is two 30-second poll intervals."""
     world.deploy("AfterInstall")
-    last = poll(world)
-    mend = world.answer(GET, Transient("down"))
+    previous = poll_deployment(world)
+    restore = world.answer(GET_DEPLOYMENT, Transient("down"))
     world.sleep(1)
-    assert poll(world) == last | {"at": last["at"] + 1, "waited": 60, "unseen": "down"}
-    mend()
-    assert poll(world)["unseen"] == ""
+    assert poll_deployment(world) == previous | {
+        "at": previous["at"] + 1,
+        "waited": 60,
+        "unseen": "down",
+    }
+    restore()
+    assert poll_deployment(world)["unseen"] == ""
 
 
 @pytest.mark.parametrize(
     ("woken", "waited", "early"),
     [
-        (woken_after(7.4), 7, 1),
-        (woken_after(-2), 0, 1),
-        (woken_after(31), 30, 0),
-        ({"Error": "States.Timeout", "Cause": None}, 30, 0),
+        pytest.param(woken_after(7.4), 7, 1, id="early event"),
+        pytest.param(woken_after(-2), 0, 1, id="clock skew"),
+        pytest.param(woken_after(31), 30, 0, id="late event"),
+        pytest.param({"Error": "States.Timeout", "Cause": None}, 30, 0, id="no event"),
     ],
 )
-def test_a_wait_counts_as_long_as_it_lasted(world, woken, waited, early):
+def test_a_wait_that_an_event_ends_early_counts_only_the_time_that_it_lasted(
+    world, woken, waited, early
+):
+    """The poll interval is 30 seconds. ``early`` counts the waits that were cut short."""
     world.deploy()
-    seen = poll(world, woken=woken)
-    assert seen["waited"] == waited
-    assert seen["early"] == early
+    observation = poll_deployment(world, woken=woken)
+    assert observation["waited"] == waited
+    assert observation["early"] == early
 
 
-def test_a_flood_of_events_reaches_the_deadline(world):
+def test_a_flood_of_wake_up_events_cannot_postpone_the_deadline_forever(world):
+    """After ``MOST_EARLY`` shortened waits, each counts as 30 seconds, so 20 more make 10
+    minutes."""
     world.configure(deadline_minutes=10)
     world.deploy()
     for _ in range(MOST_EARLY + 20):
-        seen = poll(world, woken=woken_after(0))
-    assert seen["waited"] == 600
-    assert seen["meaning"]["error"] == "DeadlinePassed"
+        observation = poll_deployment(world, woken=woken_after(0))
+    assert observation["waited"] == 600
+    assert observation["meaning"]["error"] == "DeadlinePassed"
 
 
-@pytest.mark.parametrize(("late", "error"), [(4.5, "CheckFailed"), (6, "RolloutFailed")])
-def test_a_poll_waits_a_little_for_the_reason_of_a_failed_hook(late, error):
-    """CloudWatch Logs shows a line some seconds after it took it."""
+@pytest.mark.parametrize(("log_delay", "error"), [(4.5, "CheckFailed"), (6, "RolloutFailed")])
+def test_a_poll_waits_about_five_seconds_for_a_failed_hooks_reason_to_appear_in_the_log(
+    log_delay, error
+):
+    """After that, it reports a generic error. With ``events@0``, the failure triggers a poll at
+    once."""
 
-    def before(world, function, times):
+    def fail_first_hook(world, function, times):
         if function == "BeforeInstall":
             put = world.aws.operations["logs"]["put_log_events"]
             world.answer(
-                "logs.put_log_events", lambda **its: world.hub.after(late, lambda: put(**its)) or {}
+                "logs.put_log_events",
+                lambda **request: world.hub.after(log_delay, lambda: put(**request)) or {},
             )
-            mend = world.answer("ecs.get_task_protection", lambda **_: mend() or ValueError("no"))
+            restore = world.answer(
+                "ecs.get_task_protection", lambda **_: restore() or ValueError("no")
+            )
 
-    assert deployed("events@0", before).first.data["observation"]["meaning"]["error"] == error
+    world = run_deployment("events@0", fail_first_hook)
+    assert world.first.data["observation"]["meaning"]["error"] == error
 
 
 @pytest.mark.parametrize(
-    ("hook", "last_stage", "status", "locks"),
+    ("hook", "last_hook_status", "status", "locks"),
     [
-        ("BeforeInstall", "Pending", "InProgress", 0),
-        ("AfterInstall", "Pending", "InProgress", 2),
-        ("AfterAllowTraffic", "InProgress", "InProgress", 0),  # they are the handover's
-        ("AfterAllowTraffic", "Succeeded", "InProgress", 2),
-        ("AfterInstall", "Pending", "Stopped", 0),
+        pytest.param("BeforeInstall", "Pending", "InProgress", 0, id="before green starts"),
+        pytest.param("AfterInstall", "Pending", "InProgress", 2, id="before the handover"),
+        pytest.param("AfterAllowTraffic", "InProgress", "InProgress", 0, id="during the handover"),
+        pytest.param("AfterAllowTraffic", "Succeeded", "InProgress", 2, id="after the handover"),
+        pytest.param("AfterInstall", "Pending", "Stopped", 0, id="stopped"),
     ],
 )
-def test_a_quorum_is_kept_locked_before_and_after_the_handover(
-    world, hook, last_stage, status, locks
+def test_a_poll_locks_a_quorum_while_green_exists_except_during_the_handover(
+    world, hook, last_hook_status, status, locks
 ):
+    """A quorum is two of the three voters. The handover manages its own locks."""
     world.deploy(hook)
-    world.deployment.stages["AfterAllowTraffic"], world.deployment.status = last_stage, status
-    poll(world)
+    world.deployment.stages["AfterAllowTraffic"], world.deployment.status = last_hook_status, status
+    poll_deployment(world)
     assert len(world.locked) == locks
 
 
-@pytest.mark.parametrize(("early", "minutes"), [(0, WHOLE), (1, WHOLE - 5)])
-def test_locks_are_renewed_three_times_in_their_life(world, early, minutes):
+@pytest.mark.parametrize(
+    ("seconds_early", "minutes_left"),
+    [
+        pytest.param(0, FULL_LOCK_MINUTES, id="due"),
+        pytest.param(1, FULL_LOCK_MINUTES - 5, id="one second too early"),
+    ],
+)
+def test_a_poll_renews_the_locks_once_a_third_of_their_duration_has_passed(
+    world, seconds_early, minutes_left
+):
     world.configure(deadline_minutes=1440)
     world.deploy("AfterInstall")
-    seen = poll(world)
-    world.state["observation"] = seen | {"renewed": seen["waited"]}
-    world.lock(B1, B2, minutes=WHOLE - 5)
-    world.state["timing"]["pollSeconds"] = WHOLE * 60 // RENEWED_TIMES - early
-    poll(world)
-    assert world.minutes_locked(B1) == minutes
+    observation = poll_deployment(world)
+    world.state["observation"] = observation | {"renewed": observation["waited"]}
+    world.lock(B1, B2, minutes=FULL_LOCK_MINUTES - 5)
+    world.state["timing"]["pollSeconds"] = FULL_LOCK_MINUTES * 60 // RENEWED_TIMES - seconds_early
+    poll_deployment(world)
+    assert world.minutes_locked(B1) == minutes_left
 
 
 @pytest.mark.parametrize("error", [Transient, ChangeRefused])
-def test_locks_that_cannot_be_made_are_logged_and_stop_nothing(world, capsys, error):
+def test_a_locking_failure_is_logged_and_the_deployment_continues(world, capsys, error):
     world.deploy("AfterInstall")
     world.answer("ecs.update_task_protection", error("not now"))
-    assert poll(world)["meaning"]["decision"] == "wait"
+    assert poll_deployment(world)["meaning"]["decision"] == "wait"
     assert "not now" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("observed", [True, False])
-def test_a_rollback_that_does_not_end_is_waited_for_until_the_deadline(world, observed):
+@pytest.mark.parametrize("is_readable", [True, False])
+def test_a_rollback_that_never_finishes_fails_at_the_deadline(world, is_readable):
+    """The error has the rollback's ID (which contains UNDO), or the reason why it couldn't be
+    read."""
     world.configure(deadline_minutes=2)
     world.deploy()
     world.stop()
-    if not observed:
-        world.answer(GET, Transient("down"))
-    assert [world.enter("PollRollback")["waited"] for _ in range(4)] == [0, 30, 60, 90]
-    with pytest.raises(RollbackFailed, match="UNDO" if observed else "down"):
-        world.enter("PollRollback")
+    if not is_readable:
+        world.answer(GET_DEPLOYMENT, Transient("down"))
+    assert [world.run_state("PollRollback")["waited"] for _ in range(4)] == [0, 30, 60, 90]
+    with pytest.raises(RollbackFailed, match="UNDO" if is_readable else "down"):
+        world.run_state("PollRollback")
 
 
 @pytest.mark.parametrize(("superseded", "handovers"), [(False, ["blue-1"]), (True, [])])
-def test_green_votes_go_back_unless_they_belong_to_another_deployment(world, superseded, handovers):
+def test_a_rollback_starts_one_handover_to_blue_unless_a_newer_deployment_is_running(
+    world, superseded, handovers
+):
     world.deploy()
     world.admit(G1)
     world.lock(G1)
@@ -149,5 +179,5 @@ def test_green_votes_go_back_unless_they_belong_to_another_deployment(world, sup
     if superseded:
         world.engine.all["d-9"] = Deployment("d-9", "by hand", "", world.hub.now + 1, "InProgress")
     for _ in range(2):
-        world.enter("PollRollback")
+        world.run_state("PollRollback")
     assert [*world.handovers] == handovers

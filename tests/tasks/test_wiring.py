@@ -1,4 +1,4 @@
-"""The wiring of the handlers for each kind of service, and what they do not load."""
+"""How the handlers are wired for each kind of service, and which modules they import."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api
 from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
-from tests.tasks.conftest import BY_ECS
+from tests.tasks.conftest import ECS_ENGINE
 from tests.workflows.interpreter import type_of
 
 ROOT = Path(__file__).parents[2]
 # Lambda's runtime has none of these.
-LIBRARIES = ("google.protobuf", "grpclib", "h2", "multidict", "pg8000", "scramp")
-LOADED = """
+BUNDLED_LIBRARIES = ("google.protobuf", "grpclib", "h2", "multidict", "pg8000", "scramp")
+LIST_MODULES_SCRIPT = """
 import importlib, json, sys
 for name in sys.argv[1:]:
     importlib.import_module(name)
@@ -54,18 +54,18 @@ print(json.dumps(sorted(sys.modules)))
 
 
 @pytest.fixture
-def asked(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The secrets that were read. The database behind them refuses everybody."""
-    seen: list[str] = []
+def secrets_read(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The IDs of the secrets that were read. Each points to a database that refuses connections."""
+    secret_ids: list[str] = []
     secret = {"host": "127.0.0.1", "port": 1, "username": "u", "password": "p", "dbname": "d"}
 
     def get_secret_value(SecretId: str) -> dict[str, str]:
-        seen.append(SecretId)
+        secret_ids.append(SecretId)
         return {"SecretString": json.dumps(secret)}
 
     api = Api("secretsmanager", get_secret_value=get_secret_value)
     monkeypatch.setattr(tasks.wiring, "client", lambda name: Client(lambda: api))
-    return seen
+    return secret_ids
 
 
 def test_an_etcd_service_gets_etcds_client() -> None:
@@ -73,41 +73,49 @@ def test_an_etcd_service_gets_etcds_client() -> None:
     assert isinstance(wiring.raft, EtcdRaft)
 
 
-def test_snaketrons_registry_is_found_through_its_secret(asked: list[str]) -> None:
+def test_a_snaketron_service_connects_to_the_database_host_in_its_secret(
+    secrets_read: list[str],
+) -> None:
+    """The database at 127.0.0.1 refuses the connection, so its address appears in a warning."""
     wiring = Wiring(SNAKETRON, tasks.wiring.client)
     assert isinstance(wiring.raft, SnaketronRaft)
-    assert any("127.0.0.1" in doubt for doubt in wiring.raft.observe([]).unknown)
-    assert set(asked) == {SNAKETRON.database_secret}
+    assert any("127.0.0.1" in warning for warning in wiring.raft.observe([]).unknown)
+    assert set(secrets_read) == {SNAKETRON.database_secret}
 
 
-def test_the_certificates_are_in_the_package(asked: list[str]) -> None:
+def test_a_missing_ca_file_is_reported_with_its_path_in_the_lambda_package(
+    secrets_read: list[str],
+) -> None:
     wiring = Wiring(replace(SNAKETRON, database_ca="not-packaged.pem"), tasks.wiring.client)
     with pytest.raises(InvalidConfiguration, match=f"cannot load {ROOT / 'not-packaged.pem'}"):
         wiring.raft.observe([])
 
 
 @pytest.mark.extended
-def test_libraries_outside_of_lambda_are_only_loaded_if_needed() -> None:
-    assert not loaded(SETTINGS) & set(LIBRARIES)
-    assert loaded(SNAKETRON) >= {"google.protobuf", "h2"}
+def test_bundled_libraries_are_imported_only_for_a_server_that_needs_them() -> None:
+    """The default settings are for etcd, which needs none. SnakeTron uses gRPC."""
+    assert not list_loaded_modules(SETTINGS) & set(BUNDLED_LIBRARIES)
+    assert list_loaded_modules(SNAKETRON) >= {"google.protobuf", "h2"}
 
 
 def test_a_function_loads_no_server_kind_but_its_own() -> None:
-    assert loaded(SETTINGS) & {*registry.SERVERS.values()} == {registry.SERVERS["etcd"]}
+    assert list_loaded_modules(SETTINGS) & {*registry.SERVERS.values()} == {
+        registry.SERVERS["etcd"]
+    }
 
 
-def loaded(settings: Settings) -> set[str]:
-    """The modules that all handlers together load for such a service."""
-    done = subprocess.run(
-        [sys.executable, "-c", LOADED, *map(module, FUNCTIONS)],
+def list_loaded_modules(settings: Settings) -> set[str]:
+    """Import every handler in a new process with these settings, and return the loaded modules."""
+    process = subprocess.run(
+        [sys.executable, "-c", LIST_MODULES_SCRIPT, *map(module, FUNCTIONS)],
         cwd=ROOT,
         env={**settings.environment(), **NO_ACCOUNT, "AWS_DEFAULT_REGION": "us-east-1"},
         capture_output=True,
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
-    return set(json.loads(done.stdout))
+    assert process.returncode == 0, process.stderr
+    return set(json.loads(process.stdout))
 
 
 @pytest.mark.parametrize("settings", [SETTINGS, SNAKETRON], ids=["etcd", "snaketron"])
@@ -116,7 +124,7 @@ def test_settings_are_read_back_as_they_were_written(settings: Settings) -> None
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "says"),
+    ("name", "value", "message"),
     [
         ("QUORUMSHIFT_DIALECT", "zab", r"unknown value 'zab' \(valid values: etcd, "),
         ("QUORUMSHIFT_DISCOVERY", "dns", r"unknown value 'dns' \(valid values: ecs, postgres"),
@@ -124,12 +132,14 @@ def test_settings_are_read_back_as_they_were_written(settings: Settings) -> None
         ("QUORUMSHIFT_RAFT_PORT", "many", "invalid literal"),
     ],
 )
-def test_an_unknown_value_of_a_setting_is_named(name: str, value: str, says: str) -> None:
-    with pytest.raises(InvalidConfiguration, match=f"environment variable {name}: .*{says}"):
+def test_an_invalid_setting_is_reported_with_the_name_of_its_environment_variable(
+    name: str, value: str, message: str
+) -> None:
+    with pytest.raises(InvalidConfiguration, match=f"environment variable {name}: .*{message}"):
         Settings.read({**SNAKETRON.environment(), name: value})
 
 
-def test_a_setting_without_a_default_must_be_there() -> None:
+def test_a_missing_required_setting_is_reported() -> None:
     environment = SETTINGS.environment()
     del environment["QUORUMSHIFT_CLUSTER"]
     with pytest.raises(InvalidConfiguration, match="QUORUMSHIFT_CLUSTER is missing"):
@@ -137,9 +147,13 @@ def test_a_setting_without_a_default_must_be_there() -> None:
 
 
 @pytest.mark.parametrize(
-    ("seconds", "limits"), [((), (FUNCTION_LIMITS.read, FUNCTION_LIMITS.tries)), ((77,), (77, 1))]
+    ("seconds", "limits"),
+    [
+        pytest.param((), (FUNCTION_LIMITS.read, FUNCTION_LIMITS.tries), id="default"),
+        pytest.param((77,), (77, 1), id="custom timeout"),
+    ],
 )
-def test_a_client_that_waits_long_asks_once(
+def test_an_aws_client_with_a_custom_read_timeout_does_not_retry(
     monkeypatch: pytest.MonkeyPatch, seconds: tuple[int, ...], limits: tuple[float, int]
 ) -> None:
     for name in ("DEFAULT_REGION", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY"):
@@ -148,55 +162,68 @@ def test_a_client_that_waits_long_asks_once(
     assert (config.read_timeout, config.retries["total_max_attempts"]) == limits
 
 
-@BY_ECS
-def test_with_ecs_codedeploy_is_not_answered(world):
+@ECS_ENGINE
+def test_with_ecs_reporting_a_hook_status_makes_no_aws_call(world):
+    """Unlike CodeDeploy, ECS takes the status from the hook's return value."""
     tasks.wiring.hook_answers().answer("d-1", "returned", False)
-    assert world.made == []
+    assert world.aws_calls == []
 
 
-def test_the_evidence_is_in_the_log_of_the_service(world, monkeypatch):
+def test_check_results_are_read_from_the_services_log_group_or_a_fallback_if_it_is_unset(
+    world, monkeypatch
+):
     tasks.wiring.evidence().read("d-1")
     monkeypatch.delenv("QUORUMSHIFT_SERVICE")
     tasks.wiring.evidence().read("d-1")
-    groups = {call["logGroupName"] for _, call in world.made}
+    groups = {call["logGroupName"] for _, call in world.aws_calls}
     assert groups == {evidence_group("sample"), evidence_group("unknown")}
 
 
 # One state, one file, one handler, one name.
 
 
-OWN = (*EVENT_HANDLERS, RECOVER, RELEASE_LOCKS, SLACK, WAKE)
+STANDALONE_FUNCTIONS = (*EVENT_HANDLERS, RECOVER, RELEASE_LOCKS, SLACK, WAKE)
 """Functions that belong to no state and no hook."""
 
 
-def files(folder: Path) -> set[str]:
+def list_handler_modules(folder: Path) -> set[str]:
     names = {path.stem for path in folder.glob("*.py")}
     return {
         ".".join((*folder.relative_to(ROOT).parts, name)) for name in names - {"__init__", "wiring"}
     }
 
 
-def test_every_file_is_a_state_a_hook_of_events_or_slack() -> None:
-    states = {module(name) for name in (*task_states(DEPLOY), *task_states(HANDOVER), *OWN)}
-    assert files(ROOT / "tasks") == states
-    assert files(ROOT / "tasks" / "hooks") == {module(name) for name in HOOKS}
+def test_every_handler_module_belongs_to_a_state_a_hook_or_a_standalone_function() -> None:
+    states = {
+        module(name)
+        for name in (*task_states(DEPLOY), *task_states(HANDOVER), *STANDALONE_FUNCTIONS)
+    }
+    assert list_handler_modules(ROOT / "tasks") == states
+    assert list_handler_modules(ROOT / "tasks" / "hooks") == {module(name) for name in HOOKS}
 
 
 @pytest.mark.parametrize(("path", "name"), HANDLERS.items())
-def test_every_file_has_a_handler_and_says_which_state_it_is(path: str, name: str) -> None:
-    found = importlib.import_module(path)
-    assert callable(found.handler)
-    if name not in OWN:
-        assert f"``{name}``" in (found.__doc__ or "")
+def test_every_handler_module_has_a_handler_and_names_its_state_in_its_docstring(
+    path: str, name: str
+) -> None:
+    handler_module = importlib.import_module(path)
+    assert callable(handler_module.handler)
+    if name not in STANDALONE_FUNCTIONS:
+        assert f"``{name}``" in (handler_module.__doc__ or "")
 
 
 @pytest.mark.parametrize(
     ("machine", "names"), [("deploy", task_states(DEPLOY)), ("handover", task_states(HANDOVER))]
 )
-def test_the_task_states_are_the_files(machine: str, names: tuple[str, ...]) -> None:
+def test_each_task_state_invokes_the_function_of_the_same_name(
+    machine: str, names: tuple[str, ...]
+) -> None:
+    """The exceptions are two polling states, which reuse another state's function."""
     text = (ROOT / "workflows" / "golden" / f"{machine}.asl.json").read_text()
     states = json.loads(text)["States"]
-    resources = {k: one["Resource"] for k, one in states.items() if type_of(one) == "Task"}
+    resources = {
+        name: state["Resource"] for name, state in states.items() if type_of(state) == "Task"
+    }
     if machine == "deploy":
         assert resources.pop("PollOtherSteps") == "${ClaimService}"
         assert resources.pop("PollCommandStep") == "${RunCommandStep}"

@@ -1,4 +1,4 @@
-"""A server that takes webhooks as Slack does, on loopback and over TLS."""
+"""A fake Slack webhook server that listens on loopback, over TLS."""
 
 from __future__ import annotations
 
@@ -19,34 +19,25 @@ ADDRESS = "127.0.0.1"
 
 @dataclass(frozen=True)
 class Answer:
-    """What the server answers.
-
-    ``status``: of HTTP.
-    ``said``: the body.
-    ``headers``: more headers.
-    ``seconds``: how long it waits before it answers.
-    """
+    """An HTTP response, which the server sends after waiting for ``seconds``."""
 
     status: int = 200
-    said: str = "ok"
+    body: str = "ok"
     headers: dict[str, str] = field(default_factory=dict)
     seconds: float = 0.0
 
 
 @dataclass
 class Webhooks:
-    """A server that stands for Slack.
+    """The fake server's state.
 
-    ``port``: where it listens.
-    ``answers``: path → its answers, one after the other. The last one is repeated. Other paths get
-    404.
-    ``got``: path and payload of every request.
-    ``ended``: set when the server has to end.
+    ``answers`` lists each path's responses in order. The last one repeats, and other paths get a
+    404. ``received`` has the path and payload of every request. ``ended`` is set on shutdown.
     """
 
     port: int
     answers: dict[str, list[Answer]] = field(default_factory=dict)
-    got: list[tuple[str, Any]] = field(default_factory=list)
+    received: list[tuple[str, Any]] = field(default_factory=list)
     ended: threading.Event = field(default_factory=threading.Event)
 
     def url(self, path: str) -> str:
@@ -55,8 +46,8 @@ class Webhooks:
 
     def answer(self, path: str) -> Answer:
         """The next answer at ``path``."""
-        left = self.answers.get(path, [Answer(404, "no_service")])
-        return left.pop(0) if len(left) > 1 else left[0]
+        remaining = self.answers.get(path, [Answer(404, "no_service")])
+        return remaining.pop(0) if len(remaining) > 1 else remaining[0]
 
 
 @contextmanager
@@ -71,18 +62,18 @@ def webhooks(folder: Path) -> Iterator[Webhooks]:
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers["Content-Length"]))
             assert self.headers["Content-Type"] == "application/json"
-            there.got.append((self.path, json.loads(body)))
-            answer = there.answer(self.path)
-            there.ended.wait(answer.seconds)
+            slack.received.append((self.path, json.loads(body)))
+            answer = slack.answer(self.path)
+            slack.ended.wait(answer.seconds)
             self.send_response(answer.status)
             for name, value in answer.headers.items():
                 self.send_header(name, value)
-            self.send_header("Content-Length", str(len(answer.said)))
+            self.send_header("Content-Length", str(len(answer.body)))
             self.end_headers()
-            self.wfile.write(answer.said.encode())
+            self.wfile.write(answer.body.encode())
 
         def log_message(self, format: str, *args: Any) -> None:
-            """Nothing."""
+            """Keep requests out of the test output."""
 
     class Server(http.server.ThreadingHTTPServer):
         def handle_error(self, request: Any, client_address: Any) -> None:
@@ -90,12 +81,12 @@ def webhooks(folder: Path) -> Iterator[Webhooks]:
 
     with Server((ADDRESS, 0), Handler) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
-        there = Webhooks(server.server_address[1])
+        slack = Webhooks(server.server_address[1])
         thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
         try:
-            yield there
+            yield slack
         finally:
-            there.ended.set()
+            slack.ended.set()
             server.shutdown()
             thread.join()

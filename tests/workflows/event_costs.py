@@ -1,7 +1,7 @@
-"""What Step Functions writes into an execution's history, state by state.
+"""Counts the events that Step Functions writes to an execution's history.
 
-AWS Step Functions API reference, "HistoryEvent"; the embedded Step Functions counts the same
-(``tests/rehearsal/test_step_functions_limits.py``).
+See "HistoryEvent" in the Step Functions API reference. The embedded Step Functions counts the same
+way (``tests/rehearsal/test_step_functions_limits.py``).
 """
 
 from __future__ import annotations
@@ -12,43 +12,45 @@ from typing import Any
 from tests.workflows.interpreter import waits_for_token
 
 BOTH_ENDS = 2
-"""ExecutionStarted, and how it ended."""
+"""ExecutionStarted, and the event that ends the execution."""
 
 
 def cost(state: dict[str, Any], tries: int = 1) -> int:
-    """Events of one stay: entered, exited (except for Fail), and for each of a task's
-    ``tries``: scheduled, started, and succeeded, failed or timed out. One that waits for a token is
-    also submitted."""
+    """Return the number of events for one visit to a state.
+
+    A state is entered and, unless it's a Fail state, exited. Each attempt at a task is scheduled,
+    started and finished. A task that waits for a token is also submitted.
+    """
     if waits_for_token(state):
         return 6
     return {"Fail": 1, "Task": 2 + 3 * tries}.get(state["Type"], 2)
 
 
-def worst(state: dict[str, Any]) -> int:
-    """Events of the longest stay. Each retrier counts separately."""
+def count_worst_case_events(state: dict[str, Any]) -> int:
+    """Return the number of events for a visit that exhausts every retrier."""
     return cost(state, 1 + sum(retry["MaxAttempts"] for retry in state.get("Retry", ())))
 
 
-def following(state: dict[str, Any]) -> Iterator[str]:
+def list_next_states(state: dict[str, Any]) -> Iterator[str]:
     """The names of the states that may come next."""
-    for there in (state, *state.get("Choices", ()), *state.get("Catch", ())):
-        if "Next" in there:
-            yield there["Next"]
+    for transition in (state, *state.get("Choices", ()), *state.get("Catch", ())):
+        if "Next" in transition:
+            yield transition["Next"]
     if "Default" in state:
         yield state["Default"]
 
 
-def dearest_round(states: dict[str, Any], start: str) -> int:
-    """Events of the most expensive way from a state back to itself."""
+def count_loop_events(states: dict[str, Any], start: str) -> int:
+    """Return the number of events on the most expensive path from a state back to itself."""
 
-    def ways(name: str, passed: frozenset[str]) -> Iterator[int]:
-        for there in following(states[name]):
-            unsent = waits_for_token(states[name]) and states[there]["Type"] == "Wait"
-            events = worst(states[name]) - unsent
-            if there == start:
+    def count_paths(name: str, visited: frozenset[str]) -> Iterator[int]:
+        for next_name in list_next_states(states[name]):
+            unsent = waits_for_token(states[name]) and states[next_name]["Type"] == "Wait"
+            events = count_worst_case_events(states[name]) - unsent
+            if next_name == start:
                 yield events
-            elif there not in passed:
-                for rest in ways(there, passed | {there}):
+            elif next_name not in visited:
+                for rest in count_paths(next_name, visited | {next_name}):
                     yield events + rest
 
-    return max(ways(start, frozenset({start})))
+    return max(count_paths(start, frozenset({start})))

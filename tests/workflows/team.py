@@ -16,11 +16,11 @@ ROLLBACK = {"taskDefinition": "sample:11", "asServed": True}
 class Team(Scripted):
     """Starts several executions. Times are in seconds, and a build takes 240."""
 
-    def start(self, at, name, request):
-        self.hub.after(at, lambda: self.begin(name, request))
+    def start(self, name, request, *, at_second):
+        self.hub.after(at_second, lambda: self.begin(name, request))
 
-    def abort(self, at, name):
-        self.hub.after(at, lambda: self.machines.stop(self.execution(name)))
+    def abort(self, name, *, at_second):
+        self.hub.after(at_second, lambda: self.machines.stop(self.execution(name)))
 
     def add_migration(self, seconds=240, first_response=None):
         """Add a pre-deploy step. ``migrations`` lists each run's execution, start and end."""
@@ -43,9 +43,11 @@ class Team(Scripted):
         with self._wired():
             self.hub.run(lambda: False, seconds)
             ends = {
-                one.name: one.ended.error or one.ended.at if one.ended else one.status
-                for one in self.machines.all.values()
-                if one.machine == DEPLOY
+                execution.name: execution.ended.error or execution.ended.at
+                if execution.ended
+                else execution.status
+                for execution in self.machines.all.values()
+                if execution.machine == DEPLOY
             }
             self.hub.close()
         assert self.watcher.wrong == {}

@@ -15,18 +15,18 @@ from tests.workflows.team import CANARY, FIX, ROLLBACK, Team
 
 pytestmark = pytest.mark.extended
 
-STOP = "aws ecs stop-task --region us-east-1 --cluster sample-cluster --task step1"
+STOP_COMMAND = "aws ecs stop-task --region us-east-1 --cluster sample-cluster --task step1"
 
 
-def command(name="migrate", seconds=600):
+def make_command_step(name="migrate", seconds=600):
     return OwnCheck(name, command=("/app", name), seconds=seconds, when="pre-deploy")
 
 
-def release(*steps, faults="", engine="codedeploy", **task):
+def start_release(*steps, faults="", engine="codedeploy", **task):
     """Start a release with these steps. Return the team, and ECS's one-off tasks."""
     team = Team(read(faults), engine=engine, strict=True)
-    team.configure(checks=steps or (command(),))
-    team.start(0, "release", {"image": IMAGE})
+    team.configure(checks=steps or (make_command_step(),))
+    team.start("release", {"image": IMAGE}, at_second=0)
     return team, StepTasks(team, **task)
 
 
@@ -39,8 +39,9 @@ def play_to_failure(team):
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 def test_a_two_hour_migration_runs_the_new_image_before_the_deployment_exists(engine):
-    team, tasks = release(command(seconds=3 * 3600), engine=engine, seconds=7200)
-    assert team.play(8400) == {"release": "Deployed"}
+    """The step adds no revision to the service's family, which has only the old and the new one."""
+    team, tasks = start_release(make_command_step(seconds=3 * 3600), engine=engine, seconds=7200)
+    assert team.play(seconds=8400) == {"release": "Deployed"}
     (task,) = tasks.all
     (deployment,) = team.engine.all.values()
     assert task.stopped <= deployment.created
@@ -51,8 +52,9 @@ def test_a_two_hour_migration_runs_the_new_image_before_the_deployment_exists(en
 
 
 def test_functions_and_commands_run_once_each_in_the_configured_order():
+    """``invoked`` records each function, and how many command tasks had finished before it."""
     first, last = (OwnCheck(name, function=name, when="pre-deploy") for name in ("first", "last"))
-    team, tasks = release(first, command("schema"), command("data"), last)
+    team, tasks = start_release(first, make_command_step("schema"), make_command_step("data"), last)
     invoked = []
 
     def invoke(FunctionName, **_):
@@ -76,7 +78,7 @@ def test_functions_and_commands_run_once_each_in_the_configured_order():
     ],
 )
 def test_a_failed_task_deploys_nothing_and_skips_the_later_steps(ending, cause):
-    team, tasks = release(command(), command("seed"), ending=ending)
+    team, tasks = start_release(make_command_step(), make_command_step("seed"), ending=ending)
     assert f'pre-deploy step "migrate" {cause}' in play_to_failure(team)
     assert len(tasks.all) == 1
 
@@ -89,39 +91,43 @@ def test_a_failed_task_deploys_nothing_and_skips_the_later_steps(ending, cause):
     ],
 )
 def test_a_rejected_run_task_deploys_nothing(response, cause):
-    team, _ = release()
+    team, _ = start_release()
     team.answer("ecs.run_task", response)
     assert f"could not start: {cause}" in play_to_failure(team)
 
 
 def test_a_timeout_stops_the_task_and_fails_even_if_it_then_exits_with_0():
-    team, tasks = release(seconds=math.inf)
+    """The default timeout here is 600 seconds, and the task only exits when it's stopped."""
+    team, tasks = start_release(seconds=math.inf)
     assert "was stopped: it timed out after 600 s" in play_to_failure(team)
     (task,) = tasks.all
     assert 600 <= task.stopping - task.started < 660
 
 
 def test_an_ecs_outage_does_not_fail_a_running_migration():
-    team, _ = release(faults="outage:ecs@40+400", seconds=200)
+    """The ECS API goes down after 40 seconds, for 400. The migration finishes in that time."""
+    team, _ = start_release(faults="outage:ecs@40+400", seconds=200)
     assert team.play() == {"release": "Deployed"}
 
 
 @pytest.mark.parametrize("faults", ["outage:ecs@40+1000", "outage:lambda@40+40"])
 def test_an_execution_that_loses_track_of_its_task_says_how_to_stop_it(faults):
-    team, _ = release(faults=faults, seconds=math.inf)
-    team.play(1500)
+    """``outage:ecs@40+1000`` takes ECS down after 40 seconds, for 1,000. The task never exits."""
+    team, _ = start_release(faults=faults, seconds=math.inf)
+    team.play(seconds=1500)
     assert team.engine.all == {}
     assert "may still be running" in team.messages[-1]
-    assert STOP in team.messages[-1]
+    assert STOP_COMMAND in team.messages[-1]
 
 
-def test_a_task_that_ecs_never_shows_does_not_pass():
-    team, _ = release(hidden_seconds=math.inf)
+def test_a_step_fails_if_ecs_never_shows_its_task():
+    team, _ = start_release(hidden_seconds=math.inf)
     assert "has no result" in play_to_failure(team)
 
 
-def test_a_retry_with_different_parameters_follows_the_first_task():
-    team, tasks = release()
+def test_a_run_task_retry_with_different_parameters_reuses_the_first_task():
+    """Both requests have the same idempotency token, so ECS rejects the second."""
+    team, tasks = start_release()
     run_task = team.aws.operations["ecs"]["run_task"]
 
     def run_after_an_earlier_attempt(**request):
@@ -135,12 +141,13 @@ def test_a_retry_with_different_parameters_follows_the_first_task():
 
 @pytest.mark.parametrize("fault", [kind for kind in CALLS if kind != "ignored"])
 def test_no_fault_in_any_call_repeats_a_failing_migration_or_deploys_after_it(fault):
-    undisturbed, _ = release(ending=exit_with(1))
+    """Inject the fault into each of ``RunCommandStep``'s AWS calls in turn."""
+    undisturbed, _ = start_release(ending=exit_with(1))
     undisturbed.play()
     calls = [call for call in undisturbed.calls.made if call.by == "RunCommandStep"]
     assert "run_task" in {call.operation for call in calls}
     for call in calls:
-        team, tasks = release(faults=f"{fault}@{call.number}", ending=exit_with(1))
+        team, tasks = start_release(faults=f"{fault}@{call.number}", ending=exit_with(1))
         end = team.play()["release"]
         assert team.engine.all == {}, call
         assert len(tasks.all) <= 1, call
@@ -150,10 +157,12 @@ def test_no_fault_in_any_call_repeats_a_failing_migration_or_deploys_after_it(fa
 
 
 def test_replace_waits_for_the_task_and_the_replaced_release_runs_no_further_step():
-    team, tasks = release(command(seconds=3600), command("seed"), seconds=3000)
-    team.start(400, "canary", CANARY)
-    team.start(500, "fix", {"image": FIX, "whenBusy": "replace"})
-    ends = team.play(4500)
+    team, tasks = start_release(
+        make_command_step(seconds=3600), make_command_step("seed"), seconds=3000
+    )
+    team.start("canary", CANARY, at_second=400)
+    team.start("fix", {"image": FIX, "whenBusy": "replace"}, at_second=500)
+    ends = team.play(seconds=4500)
     assert ends == {"release": "StoppedForAnother", "canary": "Skipped", "fix": "Deployed"}
     replaced, migrate, _seed = tasks.all
     assert replaced.stopped <= migrate.started
@@ -161,42 +170,43 @@ def test_replace_waits_for_the_task_and_the_replaced_release_runs_no_further_ste
 
 
 def test_the_next_release_waits_for_an_aborted_executions_task_until_it_has_shut_down():
-    team, tasks = release(seconds=math.inf, hidden_seconds=100)
-    team.abort(20, "release")
-    team.start(25, "fix", {"image": IMAGE})
+    team, tasks = start_release(seconds=math.inf, hidden_seconds=100)
+    team.abort("release", at_second=20)
+    team.start("fix", {"image": IMAGE}, at_second=25)
     team.hub.after(900, lambda: tasks.stop(tasks.all[0].arn))
-    assert team.play(2000) == {"release": "ABORTED", "fix": "Deployed"}
+    assert team.play(seconds=2000) == {"release": "ABORTED", "fix": "Deployed"}
     abandoned, migrate = tasks.all
     assert abandoned.stopped <= migrate.started
     assert len(tasks.definitions) == 1
 
 
-def test_an_abandoned_task_blocks_a_release_but_not_a_rollback():
-    team, tasks = release(seconds=math.inf)
-    team.abort(100, "release")
-    team.start(200, "fix", {"image": FIX})
-    team.start(3000, "rollback", ROLLBACK)
-    ends = team.play(4000)
+def test_an_aborted_releases_running_migration_blocks_a_release_but_not_a_rollback():
+    team, tasks = start_release(seconds=math.inf)
+    team.abort("release", at_second=100)
+    team.start("fix", {"image": FIX}, at_second=200)
+    team.start("rollback", ROLLBACK, at_second=3000)
+    ends = team.play(seconds=4000)
     assert ends == {"release": "ABORTED", "fix": "DeploymentActive", "rollback": "Deployed"}
     assert "Nothing was touched" not in team.messages[0]
-    assert STOP in team.execution("fix").ended.cause
+    assert STOP_COMMAND in team.execution("fix").ended.cause
     assert len(tasks.all) == 1
 
 
-def test_no_task_starts_if_the_earlier_tasks_cannot_be_listed():
-    team, tasks = release()
+def test_a_command_step_does_not_start_if_earlier_step_tasks_cannot_be_listed():
+    """An earlier execution's migration could still be running."""
+    team, tasks = start_release()
     list_tasks = team.aws.operations["ecs"]["list_tasks"]
     team.answer(
-        "ecs.list_tasks", lambda **given: DENIED if "family" in given else list_tasks(**given)
+        "ecs.list_tasks", lambda **request: DENIED if "family" in request else list_tasks(**request)
     )
     assert team.play() == {"release": "ClientError"}
     assert tasks.all == []
 
 
-def test_a_node_that_is_lost_during_a_migration_is_replaced_without_waiting_for_it():
-    team, _ = release(command(seconds=3600), seconds=3000)
+def test_a_node_lost_during_a_migration_is_replaced_while_the_migration_still_runs():
+    team, _ = start_release(make_command_step(seconds=3600), seconds=3000)
     team.hub.after(100, lambda: team.lose(B3))
-    assert team.play(600) == {"release": "RUNNING"}
+    assert team.play(seconds=600) == {"release": "RUNNING"}
     assert team.voters == {task.address for task in team.service.tasks}
     assert len(team.voters) == 3
 
@@ -206,7 +216,7 @@ def test_a_node_that_is_lost_during_a_migration_is_replaced_without_waiting_for_
     [{"claim": {"owns": True}}, {"commandStep": {"status": "pending"}}],
     ids=["validated before the update", "state machine of 0.6.0"],
 )
-def test_an_execution_from_before_a_stack_update_does_not_skip_a_new_command(data):
-    team, _ = release()
+def test_an_execution_from_before_a_stack_update_fails_instead_of_skipping_a_new_command(data):
+    team, _ = start_release()
     with team.patched(), pytest.raises(DeploymentRefused, match="stack update"):
         run_pre_deploy.handler({"preDeploy": True, **data}, None)

@@ -1,4 +1,4 @@
-"""``allowDegraded``: deploying while old nodes are missing, hung or crashing."""
+"""``allowDegraded`` deploys while old (blue) nodes are missing, hung or crashing."""
 
 from __future__ import annotations
 
@@ -20,11 +20,12 @@ pytestmark = [pytest.mark.extended, pytest.mark.parametrize("engine", ["codedepl
 ALARMS = {"blue-hosts": "blue", "green-hosts": "green"}
 
 
-def degraded(engine, condition="gone", size=3):
+def make_degraded_cluster(engine, condition="gone", size=3):
+    """Return a cluster with no spare voter, whose deployment request sets ``allowDegraded``."""
     return DegradedWorld(size=size, engine=f"{engine}:{condition}", strict=True)
 
 
-def run(world, before=lambda function: None):
+def run_with_invariants(world, before=lambda function: None):
     """Run under the crash matrix's invariant checks, calling ``before`` ahead of each function."""
 
     def intercept(function):
@@ -32,12 +33,14 @@ def run(world, before=lambda function: None):
         return handler(function)
 
     with mock.patch("tests.crash.functions.handler", intercept):
-        ran = world.run()
-    assert set(ran.kinds) <= {"deployed"}, ran.wrong
+        result = world.run()
+    assert set(result.kinds) <= {"deployed"}, result.wrong
 
 
-def green_voters(world):
-    return world.voters & {one.address for one in world.service.tasks if one.set is not world.old}
+def find_green_voters(world):
+    return world.voters & {
+        node.address for node in world.service.tasks if node.set is not world.old
+    }
 
 
 def add_group_alarms(world):
@@ -49,26 +52,33 @@ def add_group_alarms(world):
 
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("condition", CONDITIONS)
-def test_the_fix_ends_with_every_voter_green_and_locked(engine, condition, size):
-    world = degraded(engine, condition, size)
-    run(world)
+def test_deploying_to_a_degraded_cluster_ends_with_every_voter_green_and_locked(
+    engine, condition, size
+):
+    world = make_degraded_cluster(engine, condition, size)
+    run_with_invariants(world)
     assert world.end == ("Deployed", "")
-    assert len(green_voters(world) & world.locked) == size
+    assert len(find_green_voters(world) & world.locked) == size
 
 
 @pytest.mark.parametrize("condition", ["gone", "hung"])
-def test_the_default_refusal_names_the_override(engine, condition):
-    world = degraded(engine, condition)
+def test_a_normal_deployment_to_a_degraded_cluster_fails_and_suggests_allow_degraded(
+    engine, condition
+):
+    world = make_degraded_cluster(engine, condition)
     world.request = {"image": IMAGE}
-    run(world)
+    run_with_invariants(world)
     assert world.end == ("Failed", "ClusterUnsafe")
     assert "--allow-degraded" in world.cause
 
 
-@pytest.mark.parametrize("override", [True, False])
-def test_a_cluster_without_a_quorum_is_refused_without_naming_the_override(engine, override):
-    world = degraded(engine, "hung")
-    world.request["allowDegraded"] = override
+@pytest.mark.parametrize("allow_degraded", [True, False])
+def test_a_cluster_without_a_quorum_is_refused_without_suggesting_allow_degraded(
+    engine, allow_degraded
+):
+    """One of the three voters is already hung when B3 stops responding."""
+    world = make_degraded_cluster(engine, "hung")
+    world.request["allowDegraded"] = allow_degraded
     world.silence(B3)
     world.hub.after(200, lambda: world.silence(B3, up=True))
     world.run()
@@ -78,36 +88,42 @@ def test_a_cluster_without_a_quorum_is_refused_without_naming_the_override(engin
 
 
 def test_crashed_voters_are_replaced_during_a_long_traffic_shift(engine, monkeypatch):
+    """The shift takes ten one-minute steps, and a blue voter crashes every 100 seconds."""
     for module in ("engine", "by_ecs"):
         monkeypatch.setattr(f"tests.crash.{module}.SHIFT", tuple(range(10, 101, 10)))
         monkeypatch.setattr(f"tests.crash.{module}.SHIFT_SECONDS", 60.0)
     monkeypatch.setattr(DegradedWorld, "crash_seconds", 100.0)
     monkeypatch.setattr(DegradedWorld, "survives_crash", lambda *_: True)
-    world = degraded(engine, "crashing")
-    run(world)
+    world = make_degraded_cluster(engine, "crashing")
+    run_with_invariants(world)
     assert world.end == ("Deployed", "")
     assert len(world.service.ended) >= 8
 
 
 def test_a_reconciliation_that_waits_for_an_old_task_does_not_block_the_fix(engine):
-    world = degraded(engine, "crashing")
+    world = make_degraded_cluster(engine, "crashing")
     world.hung = {"10.1.0.1"}  # the replacement runs, but never joins
-    run(world)
+    run_with_invariants(world)
     assert world.end == ("Deployed", "")
 
 
-@pytest.mark.parametrize("votes", [0, 1, 2])
+@pytest.mark.parametrize("green_voters_at_alarm", [0, 1, 2])
 @pytest.mark.parametrize("condition", ["gone", "hung"])
-def test_a_bad_version_rolls_back_promptly_to_the_degraded_cluster(engine, condition, votes):
-    world = degraded(engine, condition)
+def test_a_bad_version_rolls_back_promptly_to_the_degraded_cluster(
+    engine, condition, green_voters_at_alarm
+):
+    world = make_degraded_cluster(engine, condition)
     add_group_alarms(world)
 
     def fire_on_green(function):
-        if function in ("BeforeAllowTraffic", "Observe") and len(green_voters(world)) == votes:
+        if (
+            function in ("BeforeAllowTraffic", "Observe")
+            and len(find_green_voters(world)) == green_voters_at_alarm
+        ):
             world.aws.alarms.add("green-hosts")
             world.service.touch()
 
-    run(world, fire_on_green)
+    run_with_invariants(world, fire_on_green)
     assert world.end == ("RolledBack", "AlarmRang")
     assert "still degraded" in world.cause
     assert world.first.data["outcome"]["cluster"]["evidence"]["healthy"] == [B1, B3]
@@ -115,25 +131,27 @@ def test_a_bad_version_rolls_back_promptly_to_the_degraded_cluster(engine, condi
 
 
 def test_a_green_node_that_never_joins_rolls_the_deployment_back(engine):
-    world = degraded(engine)
+    world = make_degraded_cluster(engine)
 
     def hang_one(function):
         if function == "AfterInstall":
             world.hung = {world.deployment.green.tasks[-1].address}
 
-    run(world, hang_one)
+    run_with_invariants(world, hang_one)
     assert world.end[0] == "RolledBack"
 
 
-def test_blue_may_not_stop_while_green_has_no_spare_voter(engine):
+def test_the_handover_does_not_report_success_while_green_has_no_spare_voter(engine):
+    """Success would let the engine stop blue. ``allowDegraded`` doesn't relax the rules for
+    green."""
     world = Stepped(engine)
     with world.patched():
         world.configure(termination_wait_minutes=0)
         world.deploy(**FIX)
-        world.hook()
-        handover = world.hand_over(until="AnswerSucceeded")
+        world.invoke_hook()
+        handover = world.run_handover(until="AnswerSucceeded")
         follower = next(
-            one for one in world.cluster.voters() if one.raft_id != world.cluster.leader
+            node for node in world.cluster.voters() if node.raft_id != world.cluster.leader
         )
         world.silence(follower.address)
         answer = world.call("AnswerSucceeded", handover.data)
@@ -144,20 +162,21 @@ def test_blue_may_not_stop_while_green_has_no_spare_voter(engine):
 @pytest.mark.parametrize("serving", ["blue", "green"])
 @pytest.mark.parametrize("flapping", ["blue", "green"])
 def test_only_the_serving_target_groups_alarms_are_ignored(engine, serving, flapping):
-    world = degraded(engine)
+    """The old version's alarms are expected to fire. The new version's must cause a rollback."""
+    world = make_degraded_cluster(engine)
     add_group_alarms(world)
     world.old.group = serving
     weights = {"blue": 0, "green": 0, serving: 100}
     world.service.lead(weights, weights)
-    for at in (25, 75):  # the alarm is OK when the deployment is requested
-        world.hub.after(at, lambda: world.aws.alarms.add(f"{flapping}-hosts"))
-        world.hub.after(at + 40, world.aws.alarms.clear)
-    run(world)
+    for seconds in (25, 75):  # the alarm is OK when the deployment is requested
+        world.hub.after(seconds, lambda: world.aws.alarms.add(f"{flapping}-hosts"))
+        world.hub.after(seconds + 40, world.aws.alarms.clear)
+    run_with_invariants(world)
     assert world.end == (("Deployed", "") if flapping == serving else ("RolledBack", "AlarmRang"))
 
 
 def test_the_snapshot_and_the_migration_run_despite_an_old_alarm(engine):
-    world = degraded(engine, "hung")
+    world = make_degraded_cluster(engine, "hung")
     add_group_alarms(world)
     world.aws.alarms.add("blue-hosts")
     step = OwnCheck("migrate", function="migrate", when="pre-deploy")
@@ -169,70 +188,72 @@ def test_the_snapshot_and_the_migration_run_despite_an_old_alarm(engine):
         mock.patch.object(type(server_kind(world.settings.dialect)), "snapshots") as source,
     ):
         bucket.save.return_value = ("s3://bucket/one.db", 1)
-        run(world)
+        run_with_invariants(world)
     assert world.end == ("Deployed", "")
     source().snapshot.assert_called_once_with(B1, mock.ANY)
     migrate.assert_called_once()
 
 
-def test_the_next_request_does_not_inherit_the_override(engine):
+def test_allow_degraded_applies_only_to_the_request_that_sets_it(engine):
     world = Stepped(engine)
     with world.patched():
         world.silence(B2)
         world.validate(**FIX)
-        assert world.enter("VerifyRaft")["decision"] == "proceed"
+        assert world.run_state("VerifyRaft")["decision"] == "proceed"
         del world.state["request"]["allowDegraded"]
         with pytest.raises(ClusterUnsafe):
-            world.enter("VerifyRaft")
+            world.run_state("VerifyRaft")
 
 
 @pytest.mark.parametrize("hook", ["BeforeInstall", "BeforeAllowTraffic"])
-def test_a_hook_fails_without_a_quorum_despite_the_override(engine, hook):
+def test_a_hook_fails_without_a_quorum_even_with_allow_degraded(engine, hook):
     world = Stepped(engine)
     with world.patched():
         world.deploy(hook, **FIX)
         world.silence(B2, B3)
-        assert world.hook().upper() == "FAILED"
+        assert world.invoke_hook().upper() == "FAILED"
 
 
 def test_the_watchdog_finishes_the_rollback_of_an_aborted_execution(engine):
-    world = degraded(engine)
+    """The execution is aborted once a green node votes. Within ten minutes, only blue is left."""
+    world = make_degraded_cluster(engine)
 
     def abort(_):
-        if green_voters(world) and world.first.status == "RUNNING":
+        if find_green_voters(world) and world.first.status == "RUNNING":
             world.hub.after(0, lambda: world.machines.stop(world.first))
 
-    run(world, abort)
+    run_with_invariants(world, abort)
     assert world.service.sets == [world.old]
     assert world.watcher.rested - world.began < 600
 
 
-def test_the_poll_leaves_the_votes_to_a_handover_that_has_started(engine):
+def test_a_poll_does_not_remove_a_lost_voter_once_the_handover_has_started(engine):
     world = Stepped(engine)
     with world.patched():
         world.configure(termination_wait_minutes=0)
         world.deploy(**FIX)
-        world.hook()
+        world.invoke_hook()
         world.lose(B2)
-        world.enter("PollDeployment")
+        world.run_state("PollDeployment")
     assert B2 in world.voters
 
 
-def test_a_rollback_caused_by_a_hung_old_node_names_the_override(engine):
+def test_a_rollback_caused_by_a_hung_old_node_suggests_allow_degraded(engine):
     world = Stepped(engine)
     with world.patched():
         world.deploy("BeforeAllowTraffic")
         world.silence(B2)
-        world.enter("PollDeployment")
+        world.run_state("PollDeployment")
         world.sleep(30)
-        assert "--allow-degraded" in world.enter("PollDeployment")["meaning"]["advice"]
+        assert "--allow-degraded" in world.run_state("PollDeployment")["meaning"]["advice"]
 
 
 @pytest.mark.parametrize("green_votes", [0, 1])
-@pytest.mark.parametrize("override", [True, False])
-def test_a_fix_with_the_override_ends_a_rollback_that_waits_for_a_lost_old_node(
-    engine, green_votes, override
+@pytest.mark.parametrize("allow_degraded", [True, False])
+def test_only_a_fix_with_allow_degraded_replaces_a_rollback_that_is_stuck_on_a_lost_node(
+    engine, green_votes, allow_degraded
 ):
+    """The old image can't be pulled any more, so the rollback never gets its third node back."""
     world = Scripted(engine=engine)
     world.old, start_task = world.service.primary, world.service._runs
 
@@ -246,26 +267,26 @@ def test_a_fix_with_the_override_ends_a_rollback_that_waits_for_a_lost_old_node(
     with world._wired():
         world.begin("bad", {"image": IMAGE})
         world.hub.run(lambda: False, 30)
-        world.hub.run(lambda: len(green_voters(world)) >= green_votes, 900)
+        world.hub.run(lambda: len(find_green_voters(world)) >= green_votes, 900)
         world.engine.stop(world.deployment)
-        world.lose(next(one.address for one in world.old.tasks if one.address in world.voters))
+        world.lose(next(node.address for node in world.old.tasks if node.address in world.voters))
         world.hub.run(lambda: False, 300)
-        if override:
+        if allow_degraded:
             world.watcher.fewest_voters = lambda: 2  # only two old tasks are left
-        world.begin("fix", {"image": IMAGE, "whenBusy": "replace", "allowDegraded": override})
+        world.begin("fix", {"image": IMAGE, "whenBusy": "replace", "allowDegraded": allow_degraded})
         world.hub.run(lambda: False, 900)
         status = world.machines.all["deploy/fix"].status
         world.hub.close()
     assert world.watcher.wrong == {}
-    if override:
+    if allow_degraded:
         assert status == "SUCCEEDED"
-        assert len(green_voters(world) & world.locked) == 3
+        assert len(find_green_voters(world) & world.locked) == 3
     else:
         assert status == "RUNNING"
 
 
 @pytest.mark.parametrize("state", ["RunPreDeploy", "CreateDeployment"])
-def test_the_override_does_not_interrupt_votes_that_are_moving_back(engine, state):
+def test_allow_degraded_does_not_interrupt_a_handover_back_to_blue(engine, state):
     world = Stepped(engine)
     with world.patched():
         world.deploy()
@@ -276,7 +297,7 @@ def test_the_override_does_not_interrupt_votes_that_are_moving_back(engine, stat
         world.machines.start(HANDOVER, f"{DEPLOYMENT}-blue-1", "{}")
         world.validate(**FIX)
         world.state["execution"]["id"] += "-fix"
-        world.enter("RegisterTaskDefinition")
-        world.enter("VerifyRaft")
+        world.run_state("RegisterTaskDefinition")
+        world.run_state("VerifyRaft")
         with pytest.raises(DeploymentActive, match="still moving votes"):
-            world.enter(state)
+            world.run_state(state)

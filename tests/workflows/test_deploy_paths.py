@@ -1,5 +1,8 @@
-"""Whole deployments in the crash matrix's world, on paths that its faults do not take, or whose
-end its judges leave open."""
+"""Complete simulated deployments, for paths and results that the crash matrix doesn't check.
+
+A fault is written ``kind@start+duration``, in seconds. ``tests/crash/faults.py`` lists the kinds.
+``world.end`` is the execution's final state and its error.
+"""
 
 from __future__ import annotations
 
@@ -19,137 +22,187 @@ from quorumshift_rehearsal.samples import ETCD
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
 from tests.crash.functions import FunctionError, handler
-from tests.crash.scripted import DENIED, DEPLOYMENT, IMAGE, Dead, deployed
+from tests.crash.scripted import (
+    DENIED,
+    DEPLOYMENT,
+    IMAGE,
+    NO_FINAL_NOTIFICATION,
+    Dead,
+    run_deployment,
+)
 from tests.crash.source import SOURCE
 from tests.crash.world import FIRST
 from tests.sample import DEFINITION, DIGEST, REPOSITORY
 from tests.workflows.interpreter import through_json
 
 DEPLOYED, STOPPED = ("Deployed", ""), ("RolledBack", "StoppedByRequest")
-STOP = "stop:deployment@40"
+OPERATOR_STOP = "stop:deployment@40"
 
 
-def at(function, act):
-    """Do something just before the first invocation of a function."""
-    return lambda world, name, times: act(world) if (name, times) == (function, 1) else None
+def before_first_call(function, action):
+    """Return a callback that runs ``action`` just before the function's first invocation."""
+    return lambda world, name, invocation: (
+        action(world) if (name, invocation) == (function, 1) else None
+    )
 
 
-def failing(times, error, *functions):
-    """The first invocations of these functions fail."""
+def fail_first_calls(failures, error, *functions):
+    """Return a callback that makes each function raise ``error`` this many times."""
 
-    def before(world, name, count):
-        if name in functions and count <= times:
+    def before_function(world, name, invocation):
+        if name in functions and invocation <= failures:
             raise error
 
-    return before
+    return before_function
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 @pytest.mark.parametrize(
-    ("faults", "end", "serves", "messages"), [("", DEPLOYED, 12, 2), (STOP, STOPPED, 11, 3)]
+    ("faults", "end", "serving_revision", "message_count"),
+    [
+        pytest.param("", DEPLOYED, 12, 2, id="deployed"),
+        pytest.param(OPERATOR_STOP, STOPPED, 11, 3, id="rolled back"),
+    ],
 )
-def test_each_message_names_the_deployment_and_the_last_one_who_serves(
-    engine, faults, end, serves, messages
+def test_every_notification_names_the_deployment_and_the_last_names_the_serving_revision(
+    engine, faults, end, serving_revision, message_count
 ):
-    world = deployed(faults, request={"image": IMAGE, "initiator": "ada"}, engine=engine)
+    world = run_deployment(faults, request={"image": IMAGE, "initiator": "ada"}, engine=engine)
     assert world.end == end
-    assert len(world.messages) == messages
+    assert len(world.messages) == message_count
     assert all(DEPLOYMENT in text and " ada" in text for text in world.messages)
     outcome = world.first.data["outcome"]
     assert outcome["cluster"]["decision"] == "proceed"
     assert outcome["checks"][0]["name"] == "BeforeInstall"
-    assert f"sample:{serves}" in outcome["serving"]
+    assert f"sample:{serving_revision}" in outcome["serving"]
     assert outcome["serving"] in outcome["message"] == world.messages[-1]
 
 
-def newer(value):
-    """With a further field in each record. ``warnings`` is no record: its keys are sentences."""
+def add_unknown_fields(value):
+    """Add a field to every record. ``warnings`` is skipped, because its keys are sentences."""
     if isinstance(value, dict):
-        fields = {key: one if key == "warnings" else newer(one) for key, one in value.items()}
+        fields = {
+            key: item if key == "warnings" else add_unknown_fields(item)
+            for key, item in value.items()
+        }
         return fields | {"ofALaterRelease": [{"deep": None}]}
-    return [*map(newer, value)] if isinstance(value, list) else value
+    return [*map(add_unknown_fields, value)] if isinstance(value, list) else value
 
 
 @pytest.mark.parametrize(("faults", "end"), [("", DEPLOYED), ("stop:deployment@66", STOPPED)])
-def test_each_state_reads_what_a_later_release_has_written_before_it(monkeypatch, faults, end):
-    def later(function):
-        return lambda event, context: newer(through_json(handler(function)(event, context)))
+def test_every_state_tolerates_unknown_fields_written_by_a_later_release(monkeypatch, faults, end):
+    """The second case stops the deployment after 66 seconds, to cover the rollback states."""
 
-    monkeypatch.setattr("tests.crash.scripted.handler", later)
-    assert deployed(faults).end == end
+    def make_newer_handler(function):
+        return lambda event, context: add_unknown_fields(
+            through_json(handler(function)(event, context))
+        )
+
+    monkeypatch.setattr("tests.crash.scripted.handler", make_newer_handler)
+    assert run_deployment(faults).end == end
 
 
-@pytest.mark.parametrize("given", [[], "deploy", None, {"imgae": "v2"}, 7])
-def test_an_invalid_request_touches_nothing(given):
-    world = deployed(request=given)
+@pytest.mark.parametrize("execution_input", [[], "deploy", None, {"imgae": "v2"}, 7])
+def test_an_invalid_request_fails_without_creating_a_deployment(execution_input):
+    world = run_deployment(request=execution_input)
     assert world.end == ("Failed", "InvalidRequest")
     assert world.engine.all == {}
     assert world.first.data["outcome"]["touched"] is False
 
 
-def test_when_even_the_last_state_fails_the_first_failure_is_the_cause():
-    before = failing(sys.maxsize, MemoryError(), "NotifyFailed")
-    world = deployed("", before, request={"imgae": "v2"}, fails=("told one",))
+def test_the_original_error_is_kept_if_notify_failed_also_fails():
+    """The original error is the misspelled key in the request."""
+    before_function = fail_first_calls(sys.maxsize, MemoryError(), "NotifyFailed")
+    world = run_deployment(
+        before=before_function,
+        request={"imgae": "v2"},
+        expected_violations=(NO_FINAL_NOTIFICATION,),
+    )
     assert world.end == ("FailedUnheard", "InvalidRequest")
     assert "imgae" in world.cause
 
 
-def another_begins(world):
+def start_other_deployment(world):
     world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
 
 
-def just_before_ours(world):
+def lose_creation_race(world):
     limit = refusal("DeploymentLimitExceededException")
-    world.answer("codedeploy.create_deployment", lambda **_: another_begins(world) or limit)
+    world.answer("codedeploy.create_deployment", lambda **_: start_other_deployment(world) or limit)
 
 
 @pytest.mark.parametrize(
-    ("busy", "end"), [("skip", ("Skipped", "")), ("fail", ("Failed", "DeploymentActive"))]
+    ("when_busy", "end"), [("skip", ("Skipped", "")), ("fail", ("Failed", "DeploymentActive"))]
 )
 @pytest.mark.parametrize(
-    ("state", "act"),
+    ("state", "action"),
     [
         *(
-            (state, another_begins)
+            (state, start_other_deployment)
             for state in ("ValidateRequest", "VerifyRaft", "CreateDeployment")
         ),
-        ("CreateDeployment", just_before_ours),
+        ("CreateDeployment", lose_creation_race),
     ],
 )
-def test_a_deployment_that_starts_at_the_same_time_goes_on(state, act, busy, end):
-    world = deployed("", at(state, act), request={"whenBusy": busy})
+def test_a_request_skips_or_fails_without_disturbing_a_deployment_that_starts_first(
+    state, action, when_busy, end
+):
+    world = run_deployment(before=before_first_call(state, action), request={"whenBusy": when_busy})
     assert world.end == end
-    assert len(world.messages) == int(busy == "fail")
-    assert [one.status for one in world.engine.all.values()] == ["Succeeded"]
+    assert len(world.messages) == (1 if when_busy == "fail" else 0)
+    assert [deployment.status for deployment in world.engine.all.values()] == ["Succeeded"]
 
 
 @pytest.mark.parametrize(
     ("faults", "settings", "end"),
     [
-        ("freeze@0+100", {}, ("Failed", "ClusterUnsafe")),
-        ("alarm@40+10", {}, ("RolledBack", "AlarmRang")),
-        ("", {"deadline_minutes": 1}, ("RolledBack", "DeadlinePassed")),
-        ("misled@110+3000", {}, ("Failed", "TrafficAstray")),
-        (f"{STOP} misled@50+3000", {}, ("Failed", "TrafficAstray")),
-        (f"{STOP} freeze@50+3000", {}, ("Failed", "ClusterUnsafe")),
+        pytest.param(
+            "freeze@0+100", {}, ("Failed", "ClusterUnsafe"), id="a voter hangs at the start"
+        ),
+        pytest.param("alarm@40+10", {}, ("RolledBack", "AlarmRang"), id="an alarm fires"),
+        pytest.param(
+            "", {"deadline_minutes": 1}, ("RolledBack", "DeadlinePassed"), id="the deadline passes"
+        ),
+        pytest.param(
+            "misled@110+3000", {}, ("Failed", "TrafficAstray"), id="the listener is misrouted"
+        ),
+        pytest.param(
+            f"{OPERATOR_STOP} misled@50+3000",
+            {},
+            ("Failed", "TrafficAstray"),
+            id="the listener is misrouted in the rollback",
+        ),
+        pytest.param(
+            f"{OPERATOR_STOP} freeze@50+3000",
+            {},
+            ("Failed", "ClusterUnsafe"),
+            id="a voter hangs in the rollback",
+        ),
     ],
 )
-def test_the_error_says_what_ended_it(faults, settings, end):
-    assert deployed(faults, **settings).end == end
+def test_each_kind_of_failure_ends_the_execution_with_its_own_error(faults, settings, end):
+    """A fault is written ``kind@start+duration``, in seconds."""
+    assert run_deployment(faults, **settings).end == end
 
 
-def test_a_poll_that_is_denied_stops_the_deployment():
-    world = deployed(
-        "", at("PollDeployment", lambda w: w.answer("cloudwatch.describe_alarms", DENIED))
+def test_a_poll_that_may_not_read_the_alarms_rolls_the_deployment_back():
+    world = run_deployment(
+        before=before_first_call(
+            "PollDeployment", lambda world: world.answer("cloudwatch.describe_alarms", DENIED)
+        ),
     )
     assert world.end == ("RolledBack", "ClientError")
     assert "AccessDenied" in world.cause
 
 
-def test_a_message_that_cannot_be_sent_changes_nothing():
-    gone = refusal("NotFoundException", status=404)
-    world = deployed(
-        "", at("NotifyStarted", lambda w: w.answer("sns.publish", gone)), fails=("told one",)
+def test_a_deployment_succeeds_even_if_its_notifications_cannot_be_sent():
+    """The execution records the SNS error as ``unheard``."""
+    topic_missing = refusal("NotFoundException", status=404)
+    world = run_deployment(
+        before=before_first_call(
+            "NotifyStarted", lambda world: world.answer("sns.publish", topic_missing)
+        ),
+        expected_violations=(NO_FINAL_NOTIFICATION,),
     )
     assert world.end == DEPLOYED
     assert world.first.data["unheard"]["Error"] == "ClientError"
@@ -157,70 +210,121 @@ def test_a_message_that_cannot_be_sent_changes_nothing():
 
 UNSETTLED, OUTAGE = ClusterUnsettled("an election runs"), Transient("no reply")
 INACTIVE = FunctionError("Lambda.CodeArtifactUserPendingException", "being restored")
-IN_THE_VPC = [
+VPC_FUNCTIONS = [
     spec.name for spec in SPECS if spec.reaches_nodes and spec.name.startswith(("Verify", "Poll"))
 ]
 
 
 @pytest.mark.parametrize(
-    ("faults", "before", "end"),
+    ("faults", "before_function", "end"),
     [
-        ("", failing(1, UNSETTLED, "VerifyRaft"), ("Failed", "ClusterUnsettled")),
-        ("", failing(15, UNSETTLED, "VerifyOutcome"), DEPLOYED),
-        ("", failing(1000, UNSETTLED, "VerifyOutcome"), ("Failed", "ClusterUnsettled")),
-        (STOP, failing(15, UNSETTLED, "VerifyRollback"), STOPPED),
-        (STOP, failing(1000, UNSETTLED, "VerifyRollback"), ("Failed", "ClusterUnsettled")),
-        (STOP, failing(100, OUTAGE, "StopDeployment", "VerifyRollback"), STOPPED),
-        ("stop:deployment@0.1", failing(10, INACTIVE, *IN_THE_VPC), DEPLOYED),
+        pytest.param(
+            "",
+            fail_first_calls(1, UNSETTLED, "VerifyRaft"),
+            ("Failed", "ClusterUnsettled"),
+            id="the initial check is not retried",
+        ),
+        pytest.param(
+            "",
+            fail_first_calls(15, UNSETTLED, "VerifyOutcome"),
+            DEPLOYED,
+            id="the final check outlasts an election",
+        ),
+        pytest.param(
+            "",
+            fail_first_calls(1000, UNSETTLED, "VerifyOutcome"),
+            ("Failed", "ClusterUnsettled"),
+            id="the final check gives up",
+        ),
+        pytest.param(
+            OPERATOR_STOP,
+            fail_first_calls(15, UNSETTLED, "VerifyRollback"),
+            STOPPED,
+            id="the rollback check outlasts an election",
+        ),
+        pytest.param(
+            OPERATOR_STOP,
+            fail_first_calls(1000, UNSETTLED, "VerifyRollback"),
+            ("Failed", "ClusterUnsettled"),
+            id="the rollback check gives up",
+        ),
+        pytest.param(
+            OPERATOR_STOP,
+            fail_first_calls(100, OUTAGE, "StopDeployment", "VerifyRollback"),
+            STOPPED,
+            id="a rollback outlasts an outage",
+        ),
+        pytest.param(
+            "stop:deployment@0.1",
+            fail_first_calls(10, INACTIVE, *VPC_FUNCTIONS),
+            DEPLOYED,
+            id="inactive functions wake up",
+        ),
     ],
 )
-def test_a_state_is_retried_as_long_as_it_is_worth(faults, before, end):
-    assert deployed(faults, before).end == end
+def test_each_state_retries_temporary_errors_up_to_its_own_limit(faults, before_function, end):
+    assert run_deployment(faults, before_function).end == end
 
 
-def held(world):
-    """Green never becomes healthy."""
+def keep_green_unhealthy(world):
+    """Stall the deployment, because the new tasks never pass their health checks."""
     vars(world.service)["_is_healthy"] = lambda task: None
 
 
-def test_a_cluster_that_stays_unhealthy_stops_the_deployment():
-    world = deployed("freeze@20+70#2", at("BeforeInstall", held))
+def test_a_voter_that_stays_unresponsive_rolls_the_deployment_back():
+    """``freeze@20+70#2`` hangs the third voter after 20 seconds, for 70 seconds."""
+    world = run_deployment(
+        "freeze@20+70#2", before_first_call("BeforeInstall", keep_green_unhealthy)
+    )
     assert world.end == ("RolledBack", "ClusterInDanger")
 
 
-@pytest.mark.parametrize("how", ["dead", "unanswered"])
-def test_failed_polls_count_towards_the_deadline(how):
-    def before(world, function, times):
-        held(world)
-        if function == "PollDeployment" and how == "dead" and times % 4:
+@pytest.mark.parametrize(
+    "failure", ["dead", "unanswered"], ids=["function crashes", "CodeDeploy outage"]
+)
+def test_failed_polls_count_towards_the_deadline(failure):
+    """Ten minutes are 20 polls, even if three in four crash, or CodeDeploy is down for most."""
+
+    def before_function(world, function, invocation):
+        keep_green_unhealthy(world)
+        if function == "PollDeployment" and failure == "dead" and invocation % 4:
             raise Dead("exit status 137")
 
-    faults = "outage:codedeploy@60+900" if how == "unanswered" else ""
-    world = deployed(faults, before, deadline_minutes=10)
+    faults = "outage:codedeploy@60+900" if failure == "unanswered" else ""
+    world = run_deployment(faults, before_function, deadline_minutes=10)
     assert world.end == ("RolledBack", "DeadlinePassed")
     assert world.first.states.count("PollDeployment") == 20
-    assert ("AWS" in world.cause) is (how == "unanswered")
+    assert ("AWS" in world.cause) is (failure == "unanswered")
 
 
 @pytest.mark.parametrize(
-    ("dead", "end", "cause"),
-    [(20, "RolledBack", "PollDeployment"), (MOST_FAILED, "Failed", "PollRollback")],
+    ("rollback_crashes", "end", "cause"),
+    [
+        pytest.param(20, "RolledBack", "PollDeployment", id="PollRollback recovers"),
+        pytest.param(MOST_FAILED, "Failed", "PollRollback", id="PollRollback reaches its limit"),
+    ],
 )
-def test_each_loop_gives_up_a_function_that_never_runs_by_its_own_count(dead, end, cause):
-    def before(world, function, times):
-        held(world)
-        if function == "PollDeployment" or (function == "PollRollback" and times <= dead):
+def test_the_deployment_and_its_rollback_each_have_their_own_limit_on_crashed_polls(
+    rollback_crashes, end, cause
+):
+    """``PollDeployment`` always crashes, which starts a rollback after ``MOST_FAILED`` polls."""
+
+    def before_function(world, function, invocation):
+        keep_green_unhealthy(world)
+        if function == "PollDeployment" or (
+            function == "PollRollback" and invocation <= rollback_crashes
+        ):
             raise Dead(function)
 
-    world = deployed("", before, poll_seconds=10)
+    world = run_deployment(before=before_function, poll_seconds=10)
     assert world.end == (end, "Runtime.ExitError")
     assert cause in world.cause
     polls = [world.first.states.count(state) for state in ("PollDeployment", "PollRollback")]
-    assert polls == [MOST_FAILED, min(dead + 1, MOST_FAILED)]
+    assert polls == [MOST_FAILED, min(rollback_crashes + 1, MOST_FAILED)]
 
 
 def test_a_commit_is_built_and_its_image_deployed():
-    world = deployed(request={"source": SOURCE})
+    world = run_deployment(request={"source": SOURCE})
     assert world.end == DEPLOYED
     assert world.first.states.count("PollBuild") > 1
     built = world.first.data["build"]["image"]
@@ -236,115 +340,147 @@ LOG = {"streamName": "1", "deepLink": "https://log"}
 
 
 @pytest.mark.parametrize(
-    ("build", "named"),
+    ("build", "expected_texts"),
     [
-        (
+        pytest.param(
             {"buildStatus": "FAILED", "phases": [FAILED_PHASE], "logs": LOG},
             ["exit 2", "https://log"],
+            id="fails",
         ),
-        ({"buildStatus": "IN_PROGRESS"}, ["60 minutes"]),
-        ({"resolvedSourceVersion": "f" * 40}, ["fffffff", "0a1b2c3"]),
+        pytest.param({"buildStatus": "IN_PROGRESS"}, ["60 minutes"], id="hangs"),
+        pytest.param(
+            {"resolvedSourceVersion": "f" * 40}, ["fffffff", "0a1b2c3"], id="wrong commit"
+        ),
     ],
 )
-def test_a_build_that_fails_hangs_or_has_another_commit_is_not_deployed(build, named):
-    def spoil(world):
+def test_a_build_that_fails_hangs_or_has_another_commit_is_not_deployed(build, expected_texts):
+    def override_build(world):
         describe = world.aws.source._told
         vars(world.aws.source)["_told"] = lambda id: describe(id) | build
 
-    fails = ("build",) if "phases" in build else ()  # to the judge it still runs
-    world = deployed("", at("PollBuild", spoil), request={"source": SOURCE}, fails=fails)
+    violations = ("build",) if "phases" in build else ()  # the simulated build is still running
+    world = run_deployment(
+        before=before_first_call("PollBuild", override_build),
+        request={"source": SOURCE},
+        expected_violations=violations,
+    )
     assert world.end == ("Failed", "BuildFailed")
     assert world.engine.all == {}
-    assert all(part in world.cause for part in named)
+    assert all(part in world.cause for part in expected_texts)
 
 
-def test_the_snapshot_is_saved_first_and_named_in_the_message():
-    saved = SimpleNamespace(save=lambda name, *_: (f"s3://kept/{name}", 7))
-    world = deployed(
-        "", at("SaveSnapshot", lambda _: vars(wiring()).update(snapshots=saved)), snapshots="kept"
+def test_the_first_notification_has_the_location_of_the_snapshot():
+    fake_snapshots = SimpleNamespace(save=lambda name, *_: (f"s3://kept/{name}", 7))
+    world = run_deployment(
+        before=before_first_call(
+            "SaveSnapshot", lambda _: vars(wiring()).update(snapshots=fake_snapshots)
+        ),
+        snapshots="kept",
     )
     assert world.end == DEPLOYED
     assert "s3://kept/2027-01-15/one.db" in world.messages[0]
 
 
 @pytest.mark.parametrize("error", [SnapshotFailed, Transient])
-def test_a_snapshot_that_fails_blocks_a_deployment_but_need_not_block_a_rollback(error):
-    def run(request):
-        before = failing(sys.maxsize, error("S3 refused it"), "SaveSnapshot")
-        return deployed(
-            "", before, request={key: one for key, one in request.items() if one}, snapshots="kept"
+def test_a_failed_snapshot_blocks_both_deploy_and_rollback_but_rollback_offers_to_skip_it(error):
+    def deploy_with_failing_snapshot(request):
+        before_function = fail_first_calls(sys.maxsize, error("S3 refused it"), "SaveSnapshot")
+        return run_deployment(
+            before=before_function,
+            request={key: value for key, value in request.items() if value},
+            snapshots="kept",
         )
 
-    def rollback(*more):
-        options = parser("rollback").parse_args(["rollback", "--to", "sample:11", *more])
+    def roll_back(*arguments):
+        options = parser("rollback").parse_args(["rollback", "--to", "sample:11", *arguments])
         alarms, settings = SimpleNamespace(describe=list), SimpleNamespace(services=())
         service = SimpleNamespace(alarms=alarms, settings=settings, views=Views(None))
         service.configuration = load(ETCD.configuration)
-        return run(rollback_request(options, service, None))
+        return deploy_with_failing_snapshot(rollback_request(options, service, None))
 
-    world = run({})
+    world = deploy_with_failing_snapshot({})
     assert world.end == ("Failed", error.__name__)
     assert world.engine.all == {}
     assert "--no-snapshot" not in world.cause
-    assert "--no-snapshot" in rollback().cause
-    assert rollback("--no-snapshot").end == DEPLOYED
+    assert "--no-snapshot" in roll_back().cause
+    assert roll_back("--no-snapshot").end == DEPLOYED
 
 
-def ends(world):
+def collect_final_states(world):
     return {
-        one.name: one.ended.at for one in world.machines.all.values() if one.machine == "deploy"
+        execution.name: execution.ended.at
+        for execution in world.machines.all.values()
+        if execution.machine == "deploy"
     }
 
 
 @pytest.mark.parametrize(
-    ("second", "first"),
+    ("arrival_seconds", "first_result"),
     [(10, "RolledBack"), (40, "RolledBack"), (66, "RolledBack"), (115, "Deployed")],
 )
-def test_a_deployment_takes_the_place_of_another(second, first):
-    """The first one is rolled back. What cannot be stopped any more ends first."""
-    world = deployed(f"replace@{second}")
-    assert ends(world) == {FIRST: first, "replace": "Deployed"}
-    if first == "RolledBack":
+def test_a_replace_request_rolls_back_the_active_deployment_unless_it_is_too_late(
+    arrival_seconds, first_result
+):
+    """After 115 seconds the first deployment can't be stopped, so the second waits for it."""
+    world = run_deployment(f"replace@{arrival_seconds}")
+    assert collect_final_states(world) == {FIRST: first_result, "replace": "Deployed"}
+    if first_result == "RolledBack":
         assert world.end[1] == "StoppedForAnother"
         assert DEPLOYMENT in world.messages[-1]
 
 
-def test_of_two_that_want_the_place_one_gets_it():
-    def before(world, function, times):
-        if (function, times) == ("AfterInstall", 1):
+def test_only_one_of_two_simultaneous_replace_requests_is_deployed():
+    """The original deployment is rolled back, and the other request fails."""
+
+    def before_function(world, function, invocation):
+        if (function, invocation) == ("AfterInstall", 1):
             for name in ("two", "three"):
                 world.begin(name, {"whenBusy": "replace"})
 
-    world = deployed("", before)
-    assert sorted(ends(world).values()) == ["Deployed", "Failed", "RolledBack"]
+    world = run_deployment(before=before_function)
+    assert sorted(collect_final_states(world).values()) == ["Deployed", "Failed", "RolledBack"]
 
 
-@pytest.mark.parametrize("later", [0, 1, 4])
-def test_a_success_whose_poll_fails_is_not_undone_beside_the_next_deployment(later):
-    def before(world, function, times):
-        unseen = function == "PollDeployment" and world.first.state == function
-        if unseen and world.deployment.status == "Succeeded" and world.first.status == "RUNNING":
-            world.hub.after(later, lambda: world.begin("two", {}))
+@pytest.mark.parametrize("delay_seconds", [0, 1, 4])
+def test_a_successful_deployment_is_not_undone_if_its_last_poll_fails_as_the_next_starts(
+    delay_seconds,
+):
+    def before_function(world, function, invocation):
+        is_first_polling = function == "PollDeployment" and world.first.state == function
+        if (
+            is_first_polling
+            and world.deployment.status == "Succeeded"
+            and world.first.status == "RUNNING"
+        ):
+            world.hub.after(delay_seconds, lambda: world.begin("two", {}))
             raise ValueError("nobody answered")
 
-    assert ends(deployed("", before)) == {FIRST: "Deployed", "two": "Deployed"}
+    assert collect_final_states(run_deployment(before=before_function)) == {
+        FIRST: "Deployed",
+        "two": "Deployed",
+    }
 
 
 @pytest.mark.parametrize("state", ["Observe", "Plan", "Act", "AnswerSucceeded"])
 @pytest.mark.parametrize("error", [OUTAGE, Dead("exit status 137")], ids=["outage", "dead"])
-def test_a_handover_goes_on_after_twenty_failures_of_a_state(state, error):
-    world = deployed("", failing(20, error, state))
+def test_a_handover_succeeds_after_one_of_its_states_fails_twenty_times(state, error):
+    world = run_deployment(before=fail_first_calls(20, error, state))
     assert world.end == DEPLOYED
     assert world.handovers["green"].state == "HandedOver"
 
 
-def test_a_step_without_an_answer_is_not_repeated_before_the_next_observation():
-    states = deployed("", failing(1, Dead("exit status 137"), "Act")).handovers["green"].states
+def test_after_act_crashes_the_handover_observes_the_cluster_before_acting_again():
+    """The membership change may have been applied before the crash."""
+    states = (
+        run_deployment(before=fail_first_calls(1, Dead("exit status 137"), "Act"))
+        .handovers["green"]
+        .states
+    )
     assert states[states.index("Act") :][:4] == ["Act", "Settle", "Observe", "Plan"]
 
 
 def test_a_handover_whose_function_is_broken_fails_the_hook_with_that_error():
-    world = deployed("", failing(1, ValueError("broken"), "Plan"))
+    world = run_deployment(before=fail_first_calls(1, ValueError("broken"), "Plan"))
     ended = world.handovers["green"].ended
     assert ended.at == "NotHandedOver"
     assert ended.error == "ValueError"
@@ -352,7 +488,8 @@ def test_a_handover_whose_function_is_broken_fails_the_hook_with_that_error():
     assert "broken" in world.cause
 
 
-def test_a_handover_that_cannot_answer_fails_so_that_the_watchdog_does():
-    world = deployed("", failing(1, DENIED, "AnswerSucceeded", "Conclude"))
+def test_a_deployment_rolls_back_if_its_handover_cannot_report_to_codedeploy():
+    """The handover ends as ``Unanswered``, and the watchdog fails the hook instead."""
+    world = run_deployment(before=fail_first_calls(1, DENIED, "AnswerSucceeded", "Conclude"))
     assert world.handovers["green"].state == "Unanswered"
     assert world.end[0] == "RolledBack"

@@ -32,70 +32,84 @@ from quorumshift.domain.deployment.step_task import ECS_DELAY_SECONDS
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.domain.recovery.rollback import ATTEMPTS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
-from tests.workflows.event_costs import BOTH_ENDS, cost, dearest_round, following, worst
+from tests.workflows.event_costs import (
+    BOTH_ENDS,
+    cost,
+    count_loop_events,
+    count_worst_case_events,
+    list_next_states,
+)
 from tests.workflows.interpreter import type_of
 from workflows.rendered import machine
 
 DEPLOY = machine("deploy")
 STATES: dict[str, Any] = DEPLOY["States"]
 WAITS = sorted(name for name in STATES if name.startswith("WaitFor"))
-COUNTING = {"CountFailedPoll", "CountFailedRollbackPoll"}
-SEEING = STATES | {name: {"Type": "Fail"} for name in COUNTING}
-SEEN = {name: dearest_round(SEEING, name) for name in WAITS}
-MISSED = {name: dearest_round(STATES, name) for name in COUNTING}
+FAILED_POLL_STATES = {"CountFailedPoll", "CountFailedRollbackPoll"}
+WITHOUT_FAILED_POLLS = STATES | {name: {"Type": "Fail"} for name in FAILED_POLL_STATES}
+EVENTS_BY_LOOP = {name: count_loop_events(WITHOUT_FAILED_POLLS, name) for name in WAITS}
+EVENTS_BY_FAILED_LOOP = {name: count_loop_events(STATES, name) for name in FAILED_POLL_STATES}
 LONGEST_MINUTES = 7200
 COMMAND_TIMEOUTS = [MAX_COMMAND_SECONDS // 5] * 5
-NEXT_STEP = dearest_round(STATES, "RunCommandStep")
+COMMAND_LOOP_EVENTS = count_loop_events(STATES, "RunCommandStep")
 
 
-def looped() -> set[str]:
-    """The states that an execution may pass more than once: those on a way back to a Wait."""
-    return {name for name in STATES if name in _reached(name)}
+def find_looping_states() -> set[str]:
+    """Return the states that an execution can enter more than once."""
+    return {name for name in STATES if name in _find_reachable(name)}
 
 
-def _reached(start: str) -> set[str]:
+def _find_reachable(start: str) -> set[str]:
     reached: set[str] = set()
-    todo = list(following(STATES[start]))
+    todo = list(list_next_states(STATES[start]))
     while todo:
-        here = todo.pop()
-        if here not in reached:
-            reached.add(here)
-            todo += following(STATES[here])
+        name = todo.pop()
+        if name not in reached:
+            reached.add(name)
+            todo += list_next_states(STATES[name])
     return reached
 
 
-def most_events(poll: int, room: int, build: int, deadline: int) -> int:
-    """An execution that enters every other state once and waits as long as possible in each."""
+def count_longest_history(
+    interval: int, room_seconds: int, build_seconds: int, deadline: int
+) -> int:
+    """Count the events of an execution that enters every state, and loops as long as it can."""
     rounds = {
-        "WaitForOtherSteps": math.ceil((LONGEST_STEPS_SECONDS + MAX_COMMAND_SECONDS) / poll),
+        "WaitForOtherSteps": math.ceil((LONGEST_STEPS_SECONDS + MAX_COMMAND_SECONDS) / interval),
         "WaitForCommandStep": sum(
-            math.ceil((seconds + ECS_DELAY_SECONDS) / poll) for seconds in COMMAND_TIMEOUTS
+            math.ceil((seconds + ECS_DELAY_SECONDS) / interval) for seconds in COMMAND_TIMEOUTS
         ),
-        "WaitForRoom": math.ceil(room / poll),
-        "WaitForBuild": math.ceil(build / poll),
-        "WaitForDeployment": math.ceil(deadline / poll) + MOST_EARLY,
-        "WaitForRollback": math.ceil(deadline / poll) + MOST_EARLY + ATTEMPTS,
+        "WaitForRoom": math.ceil(room_seconds / interval),
+        "WaitForBuild": math.ceil(build_seconds / interval),
+        "WaitForDeployment": math.ceil(deadline / interval) + MOST_EARLY,
+        "WaitForRollback": math.ceil(deadline / interval) + MOST_EARLY + ATTEMPTS,
     }
     assert sorted(rounds) == WAITS
-    once = sum(worst(state) for name, state in STATES.items() if name not in looped())
-    loops = sum(times * SEEN[name] for name, times in rounds.items())
-    loops += (len(COMMAND_TIMEOUTS) + 1) * NEXT_STEP
-    # Where no function runs any more, nobody sees that the deadline has passed.
-    unseen = sum(MOST_FAILED * events for events in MISSED.values())
-    return BOTH_ENDS + once + loops + unseen
+    once = sum(
+        count_worst_case_events(state)
+        for name, state in STATES.items()
+        if name not in find_looping_states()
+    )
+    loops = sum(times * EVENTS_BY_LOOP[name] for name, times in rounds.items())
+    loops += (len(COMMAND_TIMEOUTS) + 1) * COMMAND_LOOP_EVENTS
+    # Failed polls can continue past the deadline, because only a function can notice it.
+    failed_polls = sum(MOST_FAILED * events for events in EVENTS_BY_FAILED_LOOP.values())
+    return BOTH_ENDS + once + loops + failed_polls
 
 
-def paced(asked: int, room: int, build: int, deadline: int) -> int:
+def choose_interval(
+    configured_interval: int, room_seconds: int, build_seconds: int, deadline: int
+) -> int:
     rollout = (deadline, EVENTS_PER_POLL)
-    before = [(one, EVENTS_PER_RETRIED_POLL) for one in (room, build)]
+    before = [(seconds, EVENTS_PER_RETRIED_POLL) for seconds in (room_seconds, build_seconds)]
     before += list_pre_deploy_loops(COMMAND_TIMEOUTS)
-    return pace(asked, (*before, rollout, rollout))
+    return pace(configured_interval, (*before, rollout, rollout))
 
 
-def test_no_state_is_passed_again_but_after_a_wait() -> None:
-    for name in looped():
-        assert any(wait == name or wait in _reached(name) for wait in WAITS)
-    assert {name for name in looped() if type_of(STATES[name]) == "Task"} == {
+def test_every_loop_can_reach_a_wait_and_only_the_expected_tasks_repeat() -> None:
+    for name in find_looping_states():
+        assert any(wait == name or wait in _find_reachable(name) for wait in WAITS)
+    assert {name for name in find_looping_states() if type_of(STATES[name]) == "Task"} == {
         "PollOtherSteps",
         "MakeRoom",
         "PollBuild",
@@ -107,7 +121,7 @@ def test_no_state_is_passed_again_but_after_a_wait() -> None:
     }
 
 
-def test_a_poll_adds_as_many_events_as_the_budget_assumes() -> None:
+def test_each_loop_adds_as_many_history_events_as_the_budget_assumes() -> None:
     assert {
         "WaitForOtherSteps": EVENTS_PER_RETRIED_POLL,
         "WaitForCommandStep": EVENTS_PER_RETRIED_POLL,
@@ -115,9 +129,9 @@ def test_a_poll_adds_as_many_events_as_the_budget_assumes() -> None:
         "WaitForBuild": EVENTS_PER_RETRIED_POLL,
         "WaitForDeployment": EVENTS_PER_POLL,
         "WaitForRollback": EVENTS_PER_POLL,
-    } == SEEN
-    assert NEXT_STEP == EVENTS_PER_COMMAND_STEP
-    assert set(MISSED.values()) == {EVENTS_PER_FAILED_POLL}
+    } == EVENTS_BY_LOOP
+    assert COMMAND_LOOP_EVENTS == EVENTS_PER_COMMAND_STEP
+    assert set(EVENTS_BY_FAILED_LOOP.values()) == {EVENTS_PER_FAILED_POLL}
 
 
 @pytest.mark.slow
@@ -128,60 +142,82 @@ def test_a_poll_adds_as_many_events_as_the_budget_assumes() -> None:
     st.sampled_from([0, BUILD_DEADLINE_SECONDS]),
     st.sampled_from([0, ROOM_SECONDS]),
 )
-@example(asked=5, deadline=208 * 60, build=BUILD_DEADLINE_SECONDS, room=ROOM_SECONDS)
+@example(
+    configured_interval=5,
+    deadline=208 * 60,
+    build_seconds=BUILD_DEADLINE_SECONDS,
+    room_seconds=ROOM_SECONDS,
+)
 def test_the_worst_build_rollout_and_rollback_fit_into_one_history(
-    asked: int, deadline: int, build: int, room: int
+    configured_interval: int, deadline: int, build_seconds: int, room_seconds: int
 ) -> None:
-    poll = paced(asked, room, build, deadline)
-    assert poll >= asked
-    assert most_events(poll, room, build, deadline) <= MOST_EVENTS
-    if poll > asked:  # no slower than needed, by a tenth
-        assert most_events(math.floor(poll * 0.9), room, build, deadline) > 0.9 * MOST_EVENTS
+    interval = choose_interval(configured_interval, room_seconds, build_seconds, deadline)
+    assert interval >= configured_interval
+    assert count_longest_history(interval, room_seconds, build_seconds, deadline) <= MOST_EVENTS
+    if interval > configured_interval:  # polling 10% faster would come close to the limit
+        assert (
+            count_longest_history(math.floor(interval * 0.9), room_seconds, build_seconds, deadline)
+            > 0.9 * MOST_EVENTS
+        )
 
 
-def test_if_one_more_poll_does_not_fit_the_pause_grows() -> None:
-    """The last poll of each loop comes after its deadline, and counts too."""
-    more = MOST_FAILED * sum(MISSED.values()) + 2 * MOST_EARLY * EVENTS_PER_POLL
-    seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - more - 2)
+def test_the_poll_interval_grows_as_soon_as_the_history_budget_is_exceeded() -> None:
+    """``pace`` takes the configured interval, and each loop's seconds and events per poll. Polling
+    every 7 seconds fills the budget exactly, including the 2 polls that follow the loops'
+    deadlines."""
+    reserved_events = (
+        MOST_FAILED * sum(EVENTS_BY_FAILED_LOOP.values()) + 2 * MOST_EARLY * EVENTS_PER_POLL
+    )
+    seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - reserved_events - 2)
     assert pace(5, ((seconds, 1), (0, 1))) == 7
     assert pace(5, ((seconds, 1), (1, 1))) == 8
     assert pace(9, ((seconds, 1), (1, 1))) == 9
 
 
-def test_only_a_handover_that_gets_nowhere_is_slowed_down() -> None:
-    pauses = [least_pause(turns) for turns in (0, 1, UNPAUSED_ITERATIONS, UNPAUSED_ITERATIONS + 1)]
+def test_a_handover_pauses_between_iterations_only_after_unusually_many() -> None:
+    pauses = [
+        least_pause(iterations)
+        for iterations in (0, 1, UNPAUSED_ITERATIONS, UNPAUSED_ITERATIONS + 1)
+    ]
     assert pauses == [0, 0, 0, SLOW_SECONDS]
 
 
-def test_the_worst_deployment_ends_before_its_execution_does() -> None:
+def test_the_execution_timeout_exceeds_the_longest_deployment_and_rollback_by_a_day() -> None:
     preparation = BUILD_DEADLINE_SECONDS + 2 * MAX_COMMAND_SECONDS
     assert DEPLOY["TimeoutSeconds"] > 2 * LONGEST_MINUTES * 60 + preparation + 24 * 3600
 
 
 HANDOVER: dict[str, Any] = machine("handover")["States"]
-A_TURN = ("Observe", "Plan", "WhatNext", "Act", "Settle")
+ITERATION_STATES = ("Observe", "Plan", "WhatNext", "Act", "Settle")
 
 
-def test_a_turn_of_the_handover_adds_as_many_events_as_assumed() -> None:
-    assert sum(cost(HANDOVER[name]) for name in A_TURN) == EVENTS_PER_ITERATION
+def test_a_handover_iteration_adds_as_many_history_events_as_the_budget_assumes() -> None:
+    assert sum(cost(HANDOVER[name]) for name in ITERATION_STATES) == EVENTS_PER_ITERATION
 
 
 @given(seconds=st.floats(0, 10))
 @example(seconds=0.0)
-def test_a_handover_that_acts_and_gets_nowhere_ends_by_itself(seconds: float) -> None:
-    """``seconds``: that the functions of a turn take. A try more costs three events, and a pause
-    whose jitter is half of the longest one on the average."""
+def test_a_handover_without_progress_reaches_its_deadline_before_the_history_limit(
+    seconds: float,
+) -> None:
+    """Each iteration takes ``seconds``. Each retry adds three events, and jitter halves its pause
+    on average."""
     retry = HANDOVER["Observe"]["Retry"][0]
     tries = LONGEST_SECONDS / (retry["MaxDelaySeconds"] / 2)
-    events, began, turns = BOTH_ENDS + 3 * tries, 0.0, 0
-    while began <= LONGEST_SECONDS:
-        turns += 1
+    events, elapsed, iterations = BOTH_ENDS + 3 * tries, 0.0, 0
+    while elapsed <= LONGEST_SECONDS:
+        iterations += 1
         events += EVENTS_PER_ITERATION
-        began += seconds + least_pause(turns)
-    events += sum(worst(HANDOVER[name]) for name in ("WhichGoal", "Conclude", "WasItAskedFor"))
+        elapsed += seconds + least_pause(iterations)
+    events += sum(
+        count_worst_case_events(HANDOVER[name])
+        for name in ("WhichGoal", "Conclude", "WasItAskedFor")
+    )
     assert events < MOST_EVENTS
 
 
-def test_the_longest_deadline_slows_the_polls_down_enough() -> None:
+def test_the_longest_deadline_fits_the_history_limit_even_if_five_second_polls_are_configured() -> (
+    None
+):
     waits = (ROOM_SECONDS, BUILD_DEADLINE_SECONDS, LONGEST_MINUTES * 60)
-    assert most_events(paced(5, *waits), *waits) <= MOST_EVENTS
+    assert count_longest_history(choose_interval(5, *waits), *waits) <= MOST_EVENTS

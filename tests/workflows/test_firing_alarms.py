@@ -8,41 +8,42 @@ from quorumshift.domain.deployment.approval import APPROVALS
 from quorumshift.domain.deployment.marks import LONGEST_DESCRIPTION, describe, mark_for, read_mark
 from quorumshift.domain.request.request import parse_request
 from tests.crash.aws import ALARM
-from tests.crash.scripted import BLUE, GREEN, IMAGE, deployed
+from tests.crash.scripted import BLUE, GREEN, IMAGE, run_deployment
 
 ENGINES = pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-FIX = {"image": IMAGE, "ignoreFiringAlarms": True}
+IGNORING_REQUEST = {"image": IMAGE, "ignoreFiringAlarms": True}
 
 
-def fires_from(state):
+def fire_alarm_at(state):
     return lambda world, function, _: function == state and world.aws.alarms.add(ALARM)
 
 
 @ENGINES
 @pytest.mark.extended
-def test_by_default_the_fix_is_rolled_back_and_the_cause_names_the_override(engine):
-    world = deployed(before=fires_from("ValidateRequest"), engine=engine)
+def test_an_already_firing_alarm_rolls_back_and_suggests_ignore_firing_alarms(engine):
+    world = run_deployment(before=fire_alarm_at("ValidateRequest"), engine=engine)
     assert world.end == ("RolledBack", "AlarmRang")
     assert "ignoreFiringAlarms" in world.cause
 
 
 @ENGINES
 @pytest.mark.extended
-def test_the_override_deploys_the_fix_and_lists_the_alarm(engine):
-    world = deployed(before=fires_from("ValidateRequest"), request=FIX, engine=engine)
+def test_ignore_firing_alarms_deploys_and_reports_the_ignored_alarm(engine):
+    world = run_deployment(
+        before=fire_alarm_at("ValidateRequest"), request=IGNORING_REQUEST, engine=engine
+    )
     assert world.end == ("Deployed", "")
     assert world.voters == {*GREEN}
     assert f"ignored: {ALARM}" in world.messages[-1]
-    assert not world.first.data["observation"]["rollout"][
-        "ignoresAlarms"
-    ]  # custom checks still run
+    rollout = world.first.data["observation"]["rollout"]
+    assert not rollout["ignoresAlarms"], "custom checks must still run"
 
 
 @ENGINES
 @pytest.mark.extended
 @pytest.mark.parametrize("state", ["CreateDeployment", "AfterInstall"])
-def test_an_alarm_that_fires_later_is_not_ignored(engine, state):
-    world = deployed(before=fires_from(state), request=FIX, engine=engine)
+def test_ignore_firing_alarms_does_not_ignore_an_alarm_that_fires_later(engine, state):
+    world = run_deployment(before=fire_alarm_at(state), request=IGNORING_REQUEST, engine=engine)
     assert world.end == ("RolledBack", "AlarmRang")
     assert world.voters == {*BLUE}
 
@@ -57,7 +58,8 @@ def test_an_alarm_that_fires_later_is_not_ignored(engine, state):
         {"source": {"repository": "a/b", "commit": "0a1b2c3"}},
     ],
 )
-def test_a_new_version_keeps_every_other_safeguard(key, target):
+def test_for_a_new_version_both_ignore_keys_only_ignore_alarms_that_already_fire(key, target):
+    """Only a rollback (``goes_back``) may ignore every alarm."""
     request = parse_request({**target, key: True}, "config", irreversible=True)
     assert request.ignore_firing_alarms is True
     assert request.irreversible is True
@@ -66,6 +68,7 @@ def test_a_new_version_keeps_every_other_safeguard(key, target):
 
 
 def test_the_longest_mark_fits_into_a_codedeploy_description():
+    """The *mark* is the metadata that quorumshift appends to the user's description."""
     mark = mark_for(
         "execution",
         "app:1000000",

@@ -1,4 +1,5 @@
-"""The golden files match the Python code, and every state has a way out."""
+"""The generated state machine definitions (golden files) are current, valid and handle every
+error."""
 
 from __future__ import annotations
 
@@ -14,47 +15,51 @@ from statelint.linter import Linter
 
 from quorumshift.domain.request.request import KEYS, parse_request
 from quorumshift.domain.rules import Phase
-from tests.workflows.event_costs import following
+from tests.workflows.event_costs import list_next_states
 from tests.workflows.interpreter import type_of
 from workflows.rendered import GOLDEN, NAMES, machine
 
 ROOT = Path(__file__).parents[2]
-INACTIVE = {
+INACTIVE_ERRORS = {
     "Lambda.CodeArtifactUserPendingException",
     "Lambda.ResourceNotReadyException",
     "Lambda.ENINotReadyException",
 }
-PASSING = {
+TRANSIENT_ERRORS = {
     "Lambda.ClientExecutionTimeoutException",
     "Lambda.ServiceException",
     "Lambda.AWSLambdaException",
     "Lambda.SdkClientException",
     "Lambda.TooManyRequestsException",
-    *INACTIVE,
+    *INACTIVE_ERRORS,
     "Transient",
 }
-DIED = {"Lambda.Unknown", "Runtime.ExitError", "Sandbox.Timedout", "States.Timeout"}
+CRASH_ERRORS = {"Lambda.Unknown", "Runtime.ExitError", "Sandbox.Timedout", "States.Timeout"}
 LOOPS = {
     "PollDeployment": "CountFailedPoll",
     "PollRollback": "CountFailedRollbackPoll",
     "Act": "Settle",
 }
 """States without retries, and where they go after a transient error."""
-LASTING = ("VerifyOutcome", "StopDeployment", "VerifyRollback")
+MUST_SUCCEED = ("VerifyOutcome", "StopDeployment", "VerifyRollback")
 """The states of deploy that must succeed once a deployment exists."""
 
 
-def states(name: str) -> dict[str, dict[str, Any]]:
+def load_states(name: str) -> dict[str, dict[str, Any]]:
     return dict(machine(name)["States"])
 
 
-EVERY = [(of, name, one) for of in NAMES for name, one in states(of).items()]
-IDS = [f"{of}-{name}" for of, name, _ in EVERY]
-every_state = pytest.mark.parametrize(("of", "name", "state"), EVERY, ids=IDS)
+ALL_STATES = [
+    (machine_name, name, state)
+    for machine_name in NAMES
+    for name, state in load_states(machine_name).items()
+]
+IDS = [f"{machine_name}-{name}" for machine_name, name, _ in ALL_STATES]
+every_state = pytest.mark.parametrize(("machine_name", "name", "state"), ALL_STATES, ids=IDS)
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_the_golden_file_is_what_the_python_says(name: str) -> None:
+def test_the_committed_definition_matches_the_one_generated_from_python(name: str) -> None:
     from workflows.__main__ import MACHINES, render  # the SDK takes seconds to import
 
     assert tuple(MACHINES) == NAMES
@@ -62,7 +67,7 @@ def test_the_golden_file_is_what_the_python_says(name: str) -> None:
     assert text == render(MACHINES[name]()), "run `make golden`"
 
 
-def test_check_reports_a_difference_and_does_not_write(
+def test_the_check_option_fails_for_missing_or_outdated_golden_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     from workflows.__main__ import main
@@ -76,115 +81,119 @@ def test_check_reports_a_difference_and_does_not_write(
     assert main(["--check"]) == 1
 
 
-def reachable(name: str, start: str = "", without: tuple[str, ...] = ()) -> set[str]:
+def find_reachable(name: str, start: str = "", without: tuple[str, ...] = ()) -> set[str]:
     """The states on the paths from ``start`` that avoid ``without``."""
-    known, reached, todo = states(name), set(), [start or machine(name)["StartAt"]]
+    all_states, reached, todo = load_states(name), set(), [start or machine(name)["StartAt"]]
     while todo:
-        here = todo.pop()
-        if here not in reached and here not in without:
-            reached.add(here)
-            todo += following(known[here])
+        current = todo.pop()
+        if current not in reached and current not in without:
+            reached.add(current)
+            todo += list_next_states(all_states[current])
     return reached
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_every_state_is_reached_and_leads_to_one_that_exists(name: str) -> None:
-    assert reachable(name) == set(states(name))
+def test_every_state_is_reachable_and_every_transition_has_a_target(name: str) -> None:
+    assert find_reachable(name) == set(load_states(name))
 
 
 @pytest.mark.parametrize(
-    ("start", "through", "goals"),
+    ("start", "required", "goals"),
     [
-        ("", ("VerifyRaft",), {"CreateDeployment"}),
-        ("", ("VerifyRollback",), {"RolledBack"}),
-        (
+        pytest.param("", ("VerifyRaft",), {"CreateDeployment"}, id="check before deploying"),
+        pytest.param("", ("VerifyRollback",), {"RolledBack"}, id="check after a rollback"),
+        pytest.param(
             "WaitForDeployment",
             ("StopDeployment", "VerifyOutcome"),
             {"Deployed", "RolledBack", "Failed"},
+            id="stop or verify before ending",
         ),
     ],
 )
-def test_no_path_avoids_a_check_of_the_cluster_or_leaves_a_deployment_running(
-    start, through, goals
-):
-    assert goals <= reachable("deploy", start) - reachable("deploy", start, through)
+def test_no_path_skips_a_cluster_check_or_leaves_a_deployment_running(start, required, goals):
+    """The goals are reachable, but only through a required state. An empty start means the
+    first."""
+    assert goals <= find_reachable("deploy", start) - find_reachable("deploy", start, required)
 
 
-@pytest.mark.parametrize("error", sorted(INACTIVE))
-def test_an_inactive_function_is_waited_for_some_minutes(error: str) -> None:
-    """Lambda refuses to run a function that nobody has called for 14 days, until its code and its
-    network are back (Lambda Developer Guide, "Lambda function states"). The history has no room for
-    such tries in two loops, and a deployment would wait for two messages."""
-    few = {"PollOtherSteps", "PollCommandStep", "MakeRoom", "PollBuild"}
-    few |= {"NotifyStarted", "NotifyRollingBack"}
-    for name, state in (states("deploy") | states("handover")).items():
-        if type_of(state) != "Task" or name in few:
+@pytest.mark.parametrize("error", sorted(INACTIVE_ERRORS))
+def test_states_retry_an_inactive_lambda_function_for_over_four_minutes(error: str) -> None:
+    """A function that is idle for 14 days needs time to reactivate (Lambda Developer Guide, "Lambda
+    function states"). Some polls are exempt to save history events, and two notifications so that
+    they don't delay the deployment."""
+    exempt = {"PollOtherSteps", "PollCommandStep", "MakeRoom", "PollBuild"}
+    exempt |= {"NotifyStarted", "NotifyRollingBack"}
+    for name, state in (load_states("deploy") | load_states("handover")).items():
+        if type_of(state) != "Task" or name in exempt:
             continue
-        if "Retry" not in state:  # its loop goes on
+        if "Retry" not in state:  # its loop tries again
             assert error in state["Catch"][0]["ErrorEquals"], name
             continue
-        retry = next(one for one in state["Retry"] if error in one["ErrorEquals"])
+        retry = next(rule for rule in state["Retry"] if error in rule["ErrorEquals"])
         pauses = (min(2**tried, retry["MaxDelaySeconds"]) for tried in range(retry["MaxAttempts"]))
         assert sum(pauses) / 2 > 240, name  # jitter halves them
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_every_state_can_still_reach_an_end(name: str) -> None:
-    known = states(name)
-    ending = {key for key, one in known.items() if one["Type"] in ("Succeed", "Fail")}
+    all_states = load_states(name)
+    can_end = {key for key, state in all_states.items() if state["Type"] in ("Succeed", "Fail")}
     while True:
-        more = {key for key, one in known.items() if set(following(one)) & ending} - ending
-        if not more:
+        predecessors = {
+            key for key, state in all_states.items() if set(list_next_states(state)) & can_end
+        } - can_end
+        if not predecessors:
             break
-        ending |= more
-    assert ending == set(known)
+        can_end |= predecessors
+    assert can_end == set(all_states)
 
 
 @every_state
 def test_every_task_retries_transient_errors_and_catches_the_rest(
-    of: str, name: str, state: dict[str, Any]
+    machine_name: str, name: str, state: dict[str, Any]
 ) -> None:
     if type_of(state) != "Task":
         return
-    *passes, catch = state["Catch"]
-    assert catch["ErrorEquals"] == ["States.ALL"]
-    assert catch["ResultPath"].startswith("$.")
+    *specific_catches, catch_all = state["Catch"]
+    assert catch_all["ErrorEquals"] == ["States.ALL"]
+    assert catch_all["ResultPath"].startswith("$.")
     assert 0 < state["TimeoutSeconds"] <= 900
     if name in LOOPS:
         assert "Retry" not in state
-        assert [(set(one["ErrorEquals"]), one["Next"]) for one in passes] == [
-            (PASSING | DIED, LOOPS[name])
+        assert [(set(rule["ErrorEquals"]), rule["Next"]) for rule in specific_catches] == [
+            (TRANSIENT_ERRORS | CRASH_ERRORS, LOOPS[name])
         ]
         return
-    busy = (
+    busy_catches = (
         [("DeploymentActive", "SkipOrFail")]
         if name in ("ClaimService", "VerifyRaft", "RunPreDeploy", "CreateDeployment")
         else []
     )
-    assert [(one["ErrorEquals"][0], one["Next"]) for one in passes] == busy
+    assert [(rule["ErrorEquals"][0], rule["Next"]) for rule in specific_catches] == busy_catches
     if name == "RunPreDeploy":  # after any other error, a migration may already have run
-        retried = {error for one in state["Retry"] for error in one["ErrorEquals"]}
-        assert retried == {*INACTIVE, "Lambda.TooManyRequestsException", "Transient"}
+        retried = {error for rule in state["Retry"] for error in rule["ErrorEquals"]}
+        assert retried == {*INACTIVE_ERRORS, "Lambda.TooManyRequestsException", "Transient"}
         return
     # These states' loops poll again anyway.
     if name in ("PollOtherSteps", "PollBuild", "PollCommandStep", "MakeRoom"):
         (retry,) = state["Retry"]
-        assert set(retry["ErrorEquals"]) == PASSING | DIED
+        assert set(retry["ErrorEquals"]) == TRANSIENT_ERRORS | CRASH_ERRORS
         return
-    passing, died, *more = (one for one in state["Retry"] if set(one["ErrorEquals"]) != INACTIVE)
-    settles = [["ClusterUnsettled"]] if name in ("VerifyOutcome", "VerifyRollback") else []
-    assert [one["ErrorEquals"] for one in more] == settles
-    assert set(passing["ErrorEquals"]) == PASSING
-    assert set(died["ErrorEquals"]) == DIED
-    assert died["MaxAttempts"] < passing["MaxAttempts"]
-    for retry in (passing, died, *more):
-        assert retry["MaxDelaySeconds"] == (60 if name in LASTING else 20)
+    transient_retry, crash_retry, *other_retries = (
+        rule for rule in state["Retry"] if set(rule["ErrorEquals"]) != INACTIVE_ERRORS
+    )
+    unsettled_errors = [["ClusterUnsettled"]] if name in ("VerifyOutcome", "VerifyRollback") else []
+    assert [rule["ErrorEquals"] for rule in other_retries] == unsettled_errors
+    assert set(transient_retry["ErrorEquals"]) == TRANSIENT_ERRORS
+    assert set(crash_retry["ErrorEquals"]) == CRASH_ERRORS
+    assert crash_retry["MaxAttempts"] < transient_retry["MaxAttempts"]
+    for retry in (transient_retry, crash_retry, *other_retries):
+        assert retry["MaxDelaySeconds"] == (60 if name in MUST_SUCCEED else 20)
         assert retry["JitterStrategy"] == "FULL"
 
 
-def waited_for(state: dict[str, Any]) -> float:
-    """Seconds that a state is tried again for while what it needs does not answer at once: half of
-    each pause, as jitter makes of it."""
+def sum_retry_seconds(state: dict[str, Any]) -> float:
+    """Return how long a state retries transient errors. Jitter halves each pause on average."""
     retry = state["Retry"][0]
     longest = float(retry["MaxDelaySeconds"])
     return sum(min(2.0**number, longest) / 2 for number in range(retry["MaxAttempts"]))
@@ -193,17 +202,17 @@ def waited_for(state: dict[str, Any]) -> float:
 @pytest.mark.parametrize("name", ["Observe", "Plan", "AnswerSucceeded", "Conclude"])
 def test_the_retries_of_a_handover_last_as_long_as_its_timeout(name: str) -> None:
     handover = machine("handover")
-    assert waited_for(handover["States"][name]) > handover["TimeoutSeconds"] * 0.95
+    assert sum_retry_seconds(handover["States"][name]) > handover["TimeoutSeconds"] * 0.95
 
 
-@pytest.mark.parametrize("name", LASTING)
-def test_states_that_must_succeed_are_tried_for_most_of_an_hour(name: str) -> None:
-    assert waited_for(states("deploy")[name]) > 3300
+@pytest.mark.parametrize("name", MUST_SUCCEED)
+def test_states_that_must_succeed_retry_for_over_55_minutes(name: str) -> None:
+    assert sum_retry_seconds(load_states("deploy")[name]) > 3300
 
 
 @every_state
-def test_every_choice_has_a_default_and_every_wait_is_computed(
-    of: str, name: str, state: dict[str, Any]
+def test_every_choice_has_a_default_and_every_wait_reads_its_duration_from_the_input(
+    machine_name: str, name: str, state: dict[str, Any]
 ) -> None:
     if state["Type"] == "Choice":
         assert "Default" in state
@@ -211,45 +220,56 @@ def test_every_choice_has_a_default_and_every_wait_is_computed(
         assert state["SecondsPath"].startswith("$.")
 
 
-def test_the_comment_explains_every_key_and_its_examples_are_valid() -> None:
+def test_the_state_machines_comment_lists_every_request_key_and_has_valid_examples() -> None:
     comment = machine("deploy")["Comment"]
     for key in KEYS:
         assert re.search(rf"\b{key}\b", comment), key
-    examples = [json.loads(each) for each in re.findall(r"\{[^{}]*\}", comment)]
+    examples = [json.loads(text) for text in re.findall(r"\{[^{}]*\}", comment)]
     assert len(examples) == 3
     for example in examples:
-        given = {"source": example} if "repository" in example else example
-        assert parse_request(given, "Default")
+        request = {"source": example} if "repository" in example else example
+        assert parse_request(request, "Default")
 
 
-def test_every_failure_leads_to_the_right_state() -> None:
-    leads = {
-        name: one["Catch"][-1]["Next"] for name, one in states("deploy").items() if "Catch" in one
+def test_each_deploy_state_catches_errors_into_cleanup_and_notification_errors_are_skipped() -> (
+    None
+):
+    on_error = {
+        name: state["Catch"][-1]["Next"]
+        for name, state in load_states("deploy").items()
+        if "Catch" in state
     }
-    before = ("ValidateRequest", "StartBuild", "PollBuild", "RegisterTaskDefinition", "VerifyRaft")
-    assert {leads[name] for name in before} == {"NotifyFailed"}
-    assert leads["CreateDeployment"] == "NotifyFailed"  # which stops what may have been created
-    assert leads["PollDeployment"] == "StopDeployment"
-    after = ("VerifyOutcome", "StopDeployment", "PollRollback", "VerifyRollback")
-    assert {leads[name] for name in after} == {"NotifyFailed"}
-    assert leads["NotifyStarted"] == "WaitForDeployment"
-    assert leads["NotifyRollingBack"] == "PollRollback"
-    assert leads["NotifySucceeded"] == "Deployed"
-    assert leads["NotifyRolledBack"] == "RolledBack"
-    assert leads["NotifyFailed"] == "FailedUnheard"
+    before_creation = (
+        "ValidateRequest",
+        "StartBuild",
+        "PollBuild",
+        "RegisterTaskDefinition",
+        "VerifyRaft",
+    )
+    assert {on_error[name] for name in before_creation} == {"NotifyFailed"}
+    assert on_error["CreateDeployment"] == "NotifyFailed"  # which stops what may have been created
+    assert on_error["PollDeployment"] == "StopDeployment"
+    after_creation = ("VerifyOutcome", "StopDeployment", "PollRollback", "VerifyRollback")
+    assert {on_error[name] for name in after_creation} == {"NotifyFailed"}
+    assert on_error["NotifyStarted"] == "WaitForDeployment"
+    assert on_error["NotifyRollingBack"] == "PollRollback"
+    assert on_error["NotifySucceeded"] == "Deployed"
+    assert on_error["NotifyRolledBack"] == "RolledBack"
+    assert on_error["NotifyFailed"] == "FailedUnheard"
 
 
 @pytest.mark.parametrize("name", ["NotifyStarted", "NotifyRollingBack"])
-def test_a_message_delays_a_deployment_by_at_most_a_minute(name: str) -> None:
-    state = states("deploy")[name]
-    retries = [each["MaxAttempts"] for each in state["Retry"]]
-    waits = sum(2**n for most in retries for n in range(most))
+def test_a_failing_notification_delays_a_deployment_by_at_most_a_minute(name: str) -> None:
+    state = load_states("deploy")[name]
+    retries = [rule["MaxAttempts"] for rule in state["Retry"]]
+    waits = sum(2**attempt for max_attempts in retries for attempt in range(max_attempts))
     assert state["TimeoutSeconds"] * (1 + sum(retries)) + waits <= 60
     assert state["Next"] in ("WaitForDeployment", "PollRollback")
     assert state["Next"] == state["Catch"][0]["Next"]
 
 
-def test_a_handover_always_answers_before_codedeploy_stops_waiting() -> None:
+def test_a_handover_concludes_after_any_error_and_ends_within_codedeploys_one_hour_limit() -> None:
+    """``Conclude`` is the state that reports a failure to CodeDeploy."""
     handover = machine("handover")
     assert handover["TimeoutSeconds"] < 3600
     for name, state in handover["States"].items():
@@ -257,16 +277,18 @@ def test_a_handover_always_answers_before_codedeploy_stops_waiting() -> None:
             assert state["Catch"][-1]["Next"] == "Conclude"
 
 
-def test_each_phase_of_a_rolling_deployment_shows_as_a_state() -> None:
+def test_the_guard_has_a_state_named_after_each_phase_except_three() -> None:
+    """This makes the phase visible in the Step Functions console. ``WhichPhase`` chooses the
+    snapshot, or one of several states that all run ``PollDeployment``."""
     from workflows.__main__ import VARIANTS
 
     assert {name: machine(name) for name in VARIANTS} == {
         name: make() for name, make in VARIANTS.items()
     }, "run `make golden`"
-    rolling = states("guard")
+    rolling = load_states("guard")
     snapshot, *phases = rolling["WhichPhase"]["Choices"]
     assert rolling[snapshot["Next"]]["Resource"] == "${SaveSnapshot}"
-    chosen = {one["StringEquals"]: one["Next"] for one in phases}
+    chosen = {choice["StringEquals"]: choice["Next"] for choice in phases}
     assert chosen.keys() < {*Phase}
     assert {rolling[name]["Resource"] for name in chosen.values()} == {"${PollDeployment}"}
     named = {name[0].lower() + name[1:] for name in rolling}
@@ -274,82 +296,87 @@ def test_each_phase_of_a_rolling_deployment_shows_as_a_state() -> None:
 
 
 @pytest.mark.parametrize("name", [*NAMES, "guard", "repair"])
-def test_statelint_and_an_interpreter_of_states_language_accept_it(name: str) -> None:
-    def findings(text: str) -> str:
+def test_statelint_and_motos_parser_accept_each_definition(name: str) -> None:
+    """The last assertion breaks a transition, to show that the linter can fail."""
+
+    def lint(text: str) -> str:
         return "\n".join(map(str, Linter.validate(text, Config(None, False, False))))
 
     arn = "arn:aws:lambda:us-east-1:123456789012:function:sample"
     text = re.sub(r"\$\{\w+\}", arn, json.dumps(machine(name)))
     AmazonStateLanguageParser.parse(text)
-    assert findings(text) == ""
-    assert "Nowhere" in findings(text.replace('"Next": "', '"Next": "Nowhere', 1))
+    assert lint(text) == ""
+    assert "Nowhere" in lint(text.replace('"Next": "', '"Next": "Nowhere', 1))
 
 
-# What an end says of its error is there on every way to it. Step Functions ends an execution with
-# `States.Runtime`, and without a word of ours, where a path of a Fail state leads to nothing.
+# A Fail state's error and cause must be set on every path that leads to it. Otherwise,
+# Step Functions ends the execution with `States.Runtime`, and our explanation is lost.
 
 
 Edge = tuple[str, frozenset[str]]
-"""The state that follows, and what is there at its beginning."""
+"""The next state, and the top-level keys of its input."""
 
 
-def first(path: str) -> frozenset[str]:
-    """``$.failure.Error`` → ``failure``; all of the data: nothing."""
+def get_top_level_key(path: str) -> frozenset[str]:
+    """Return ``{"failure"}`` for ``$.failure.Error``, and an empty set for ``$``."""
     return frozenset(path.removeprefix("$.").split(".")[:1]) - {"$"}
 
 
-def edges(state: dict[str, Any], there: frozenset[str]) -> list[Edge]:
+def list_edges(state: dict[str, Any], keys: frozenset[str]) -> list[Edge]:
     """The next states, and the data that each of them has."""
     if state["Type"] == "Choice":
-        chosen = [(rule["Next"], there | present(rule)) for rule in state["Choices"]]
-        return [*chosen, *([(state["Default"], there)] if "Default" in state else [])]
-    caught = [(each["Next"], there | first(each["ResultPath"])) for each in state.get("Catch", ())]
+        chosen = [(rule["Next"], keys | get_key_checked_by(rule)) for rule in state["Choices"]]
+        return [*chosen, *([(state["Default"], keys)] if "Default" in state else [])]
+    caught = [
+        (rule["Next"], keys | get_top_level_key(rule["ResultPath"]))
+        for rule in state.get("Catch", ())
+    ]
     if "Next" not in state:
         return caught
     if "ResultPath" not in state and state["Type"] == "Pass":
         after = frozenset(key.removesuffix(".$") for key in state["Parameters"])
     else:
-        after = there | first(state.get("ResultPath", "$"))
+        after = keys | get_top_level_key(state.get("ResultPath", "$"))
     return [*caught, (state["Next"], after)]
 
 
-def present(rule: dict[str, Any]) -> frozenset[str]:
-    return first(rule["Variable"]) if rule.get("IsPresent") else frozenset()
+def get_key_checked_by(rule: dict[str, Any]) -> frozenset[str]:
+    return get_top_level_key(rule["Variable"]) if rule.get("IsPresent") else frozenset()
 
 
-def always_there(definition: dict[str, Any]) -> dict[str, frozenset[str]]:
-    """State → the keys of its data that are there on every way to it."""
-    states, found = definition["States"], {definition["StartAt"]: frozenset[str]()}
+def find_guaranteed_keys(definition: dict[str, Any]) -> dict[str, frozenset[str]]:
+    """Return, for each state, the input keys that are set on every path to it."""
+    states, guaranteed = definition["States"], {definition["StartAt"]: frozenset[str]()}
     todo = [definition["StartAt"]]
     while todo:
-        here = todo.pop()
-        for after, there in edges(states[here], found[here]):
-            known = found[after] & there if after in found else there
-            if found.get(after) != known:
-                found[after] = known
-                todo.append(after)
-    return found
+        current = todo.pop()
+        for next_name, keys in list_edges(states[current], guaranteed[current]):
+            common = guaranteed[next_name] & keys if next_name in guaranteed else keys
+            if guaranteed.get(next_name) != common:
+                guaranteed[next_name] = common
+                todo.append(next_name)
+    return guaranteed
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_every_fail_state_has_an_error_and_a_cause(name: str) -> None:
+def test_every_fail_state_has_its_error_and_cause_set_on_every_path(name: str) -> None:
     definition = machine(name)
-    there = always_there(definition)
-    lacking = {
+    keys = find_guaranteed_keys(definition)
+    missing = {
         (state, path)
-        for state, what in definition["States"].items()
-        if what["Type"] == "Fail"
-        for path in (what["ErrorPath"], what["CausePath"])
-        if not first(path) <= there[state]
+        for state, fields in definition["States"].items()
+        if fields["Type"] == "Fail"
+        for path in (fields["ErrorPath"], fields["CausePath"])
+        if not get_top_level_key(path) <= keys[state]
     }
-    assert lacking == set()
+    assert missing == set()
 
 
-def test_a_missing_error_on_one_way_is_found() -> None:
-    """Two ways to an end, and the quick one sets nothing."""
+def test_a_key_set_on_only_one_of_two_paths_is_not_guaranteed() -> None:
+    """This tests the helper: the quick path reaches ``End`` without setting ``$.failure``."""
     fail = {"Type": "Fail", "ErrorPath": "$.failure.Error", "CausePath": "$.failure.Cause"}
     quick = {"Variable": "$.quick", "IsPresent": True, "Next": "End"}
     task = {"Type": "Task", "ResultPath": "$.failure", "Next": "End"}
-    ways = {"Type": "Choice", "Choices": [quick], "Default": "Slow"}
-    machine_ = {"StartAt": "Ways", "States": {"Ways": ways, "Slow": task, "End": fail}}
-    assert always_there(machine_)["End"] == frozenset()
+    choice = {"Type": "Choice", "Choices": [quick], "Default": "Slow"}
+    definition = {"StartAt": "Ways", "States": {"Ways": choice, "Slow": task, "End": fail}}
+    assert find_guaranteed_keys(definition)["End"] == frozenset()

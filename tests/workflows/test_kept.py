@@ -1,5 +1,4 @@
-"""The periodic reconciler over hours: what is left when every execution has died, and a replacement
-whose command has."""
+"""The periodic reconciler (``Keep``) cleans up after executions and commands that have died."""
 
 from __future__ import annotations
 
@@ -18,18 +17,19 @@ from tests.crash.scripted import (
     G1,
     G2,
     GREEN,
-    deployed,
+    NO_FINAL_NOTIFICATION,
+    run_deployment,
 )
 from tests.sample import SETTINGS
 
-LOCKS = SETTINGS.policy.lock_minutes * 60
+LOCK_SECONDS = SETTINGS.policy.lock_minutes * 60
 
 
-def dying(seconds):
-    """In the middle of the handover every function but ``Keep`` breaks, for so long."""
+def break_functions_mid_handover(seconds):
+    """Once two green nodes vote, make every function except ``Keep`` fail for this long."""
     since = []
 
-    def before(world, function, times):
+    def before(world, function, invocation):
         if not since and len(world.voters & {*GREEN}) == 2:
             since.append(world.hub.now)
         if since and function != "Keep" and world.hub.now <= since[0] + seconds:
@@ -38,45 +38,57 @@ def dying(seconds):
     return before
 
 
-def test_it_brings_the_votes_back():
-    world = deployed("", dying(600), fails=("told one",))
+def test_the_reconciler_returns_the_votes_to_blue_after_every_execution_has_failed():
+    world = run_deployment(
+        before=break_functions_mid_handover(seconds=600),
+        expected_violations=(NO_FINAL_NOTIFICATION,),
+    )
     assert world.first.state == "FailedUnheard"
     assert world.deployment.over is True
     assert world.voters == world.locked == {*BLUE}
 
 
-@pytest.mark.parametrize("faults", ["", f"outage:codedeploy@600+{LOCKS + 3600}"])
-def test_it_keeps_the_quorum_and_reports_the_gap_while_nobody_can_move_the_votes(faults):
-    """For fourteen hours. No execution runs as long as a lock lasts."""
-    world = deployed(faults, dying(math.inf), fails=("told one", "astray"))
+@pytest.mark.parametrize(
+    "faults",
+    ["", f"outage:codedeploy@600+{LOCK_SECONDS + 3600}"],
+    ids=["CodeDeploy is up", "CodeDeploy is down for longer than a lock lasts"],
+)
+def test_the_reconciler_keeps_green_voters_locked_and_reports_them_if_no_handover_can_run(faults):
+    """The simulation runs for 14 hours, so the locks must be renewed. The votes stay on the wrong
+    tasks, which is why the ``astray`` invariant check is expected to fail."""
+    world = run_deployment(
+        faults,
+        break_functions_mid_handover(seconds=math.inf),
+        expected_violations=(NO_FINAL_NOTIFICATION, "astray"),
+    )
     assert {G1, G2} <= world.voters & world.locked
     assert any(G1 in message for message in world.messages)
 
 
-class Resizing:
-    """The calls of ECS that only a replacement makes. ``wanted``: each desired count."""
+class ResizableService:
+    """Stubs the ECS calls that replace a node, and records each desired count."""
 
     def __init__(self, world):
-        self.wanted, self.tags = [], {}
+        self.desired_counts, self.tags = [], {}
         ecs = dict(world.aws.operations["ecs"])
 
-        def describe(**given):
-            (service,) = ecs["describe_services"](**given)["services"]
+        def describe(**request):
+            (service,) = ecs["describe_services"](**request)["services"]
             tags = [{"key": key, "value": value} for key, value in self.tags.items()]
             return {"services": [service | {"serviceArn": "service", "tags": tags}]}
 
         def update(desiredCount, **_):
-            self.wanted.append(desiredCount)
+            self.desired_counts.append(desiredCount)
             return world.service.scale(desiredCount) or {}
 
         def tag(resourceArn, tags):
             if resourceArn == "service":
-                self.tags |= {one["key"]: one["value"] for one in tags}
+                self.tags |= {item["key"]: item["value"] for item in tags}
             return ecs["tag_resource"](resourceArn, tags)
 
         def untag(resourceArn, tagKeys):
             if resourceArn == "service":
-                self.tags = {key: one for key, one in self.tags.items() if key not in tagKeys}
+                self.tags = {key: item for key, item in self.tags.items() if key not in tagKeys}
             return ecs["untag_resource"](resourceArn, tagKeys)
 
         world.answer("ecs.describe_services", describe)
@@ -87,23 +99,34 @@ class Resizing:
 
 
 @pytest.mark.parametrize(
-    ("moves", "voters", "news"), [(True, {B2, B3, G1}, 0), (False, {*BLUE}, 1)]
+    ("handover_works", "voters", "notifications"),
+    [
+        pytest.param(True, {B2, B3, G1}, 0, id="B1 is replaced"),
+        pytest.param(False, {*BLUE}, 1, id="every handover is aborted"),
+    ],
 )
-def test_a_replacement_whose_command_has_died_comes_to_its_end(world, moves, voters, news):
-    """Desired count and scaling are restored. The operator is notified if the node stays."""
-    ecs, suspended = Resizing(world), set(world.aws.suspended)
-    world.lock(*BLUE, minutes=LOCKS // 60)
+def test_the_reconciler_finishes_a_node_replacement_whose_cli_command_has_died(
+    world, handover_works, voters, notifications
+):
+    """It restores the desired count and auto scaling, and notifies the operator if B1 stays."""
+    ecs, suspended = ResizableService(world), set(world.aws.suspended)
+    world.lock(*BLUE, minutes=LOCK_SECONDS // 60)
     wiring().replacer.begin(Replacement(f"arn:{B1}", 3, world.hub.now))
-    assert ecs.wanted == [4]
+    assert ecs.desired_counts == [4]
     assert len(world.aws.suspended) == 3
     reported = []
     for _ in range(8):
         world.sleep(EVERY_SECONDS)
         reported += world.call("Keep")["news"]
-        for one in [one for one in world.handovers.values() if one.status == "RUNNING"]:
-            world.hand_over() if moves else world.machines.stop(one)
+        for handover in [
+            handover for handover in world.handovers.values() if handover.status == "RUNNING"
+        ]:
+            if handover_works:
+                world.run_handover()
+            else:
+                world.machines.stop(handover)
     assert world.voters == {task.address for task in world.service.tasks} == voters
-    assert ecs.wanted == [4, 3]
+    assert ecs.desired_counts == [4, 3]
     assert ecs.tags == {}
     assert world.aws.suspended == suspended
-    assert len(reported) == news
+    assert len(reported) == notifications

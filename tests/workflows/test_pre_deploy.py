@@ -18,20 +18,23 @@ from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.samples import ETCD, ROOT
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM
-from tests.crash.scripted import DENIED, DOWN, IMAGE, Dead, deployed
+from tests.crash.scripted import DENIED, DOWN, IMAGE, Dead, run_deployment
 from tests.pages.blocks import blocks
-from tests.tasks.test_own_checks import payload
+from tests.tasks.stubs import payload
 
 MIGRATE = OwnCheck("migrate", function="migrate", seconds=30, when="pre-deploy")
 SEED = OwnCheck("seed", function="seed", when="pre-deploy")
 OK = {"ok": True, "reason": "applied 2 migrations"}
 
 
-def run(*responses, prepare=lambda world: None, **options):
-    """Deploy with two steps, which return ``responses`` and then pass."""
+def deploy_with_steps(*responses, prepare=lambda world: None, **options):
+    """Deploy with the steps "migrate" and "seed", which return ``responses`` and then pass.
+
+    Return the simulation, and the names of the functions that were invoked.
+    """
     calls, remaining = [], iter(responses)
 
-    def before(world, function, times):
+    def before(world, function, invocation):
         def invoke(FunctionName, Payload):
             calls.append(FunctionName)
             world.step_event, world.deployments_at_step = json.loads(Payload), len(world.engine.all)
@@ -42,10 +45,10 @@ def run(*responses, prepare=lambda world: None, **options):
         if function == "RunPreDeploy":
             prepare(world)
 
-    return deployed(before=before, checks=(MIGRATE, SEED), **options), calls
+    return run_deployment(before=before, checks=(MIGRATE, SEED), **options), calls
 
 
-def hang(world):
+def time_out(world):
     world.hub.sleep(MIGRATE.seconds)
     return Transient("no reply from AWS to invoke")
 
@@ -53,12 +56,12 @@ def hang(world):
 @pytest.mark.extended
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 @pytest.mark.parametrize(
-    "given",
+    "execution_input",
     [{"image": IMAGE}, {"taskDefinition": "current", "initiator": "schedule", "whenBusy": "skip"}],
     ids=["manual", "scheduled"],
 )
-def test_each_step_runs_once_before_the_deployment_exists(engine, given):
-    world, calls = run(engine=engine, request=given)
+def test_each_step_runs_once_before_the_deployment_exists(engine, execution_input):
+    world, calls = deploy_with_steps(engine=engine, request=execution_input)
     assert world.end == ("Deployed", "")
     assert calls == ["migrate", "seed"]
     assert world.deployments_at_step == 0
@@ -73,11 +76,11 @@ def test_each_step_runs_once_before_the_deployment_exists(engine, given):
         (None, 'has no boolean "ok"'),
         (DOWN, "InternalError"),
         (DENIED, "AccessDenied"),
-        (hang, "timed out after 30 s"),
+        (time_out, "timed out after 30 s"),
     ],
 )
 def test_a_failed_step_is_not_retried_and_nothing_is_deployed(response, cause):
-    world, calls = run(response)
+    world, calls = deploy_with_steps(response)
     assert world.end == ("Failed", "PreDeployFailed")
     assert calls == ["migrate"]
     assert world.engine.all == {}
@@ -93,27 +96,30 @@ def test_a_failed_step_is_not_retried_and_nothing_is_deployed(response, cause):
     ],
 )
 def test_a_call_that_lambda_rejected_is_retried_until_the_timeout(error):
-    assert run(error, OK, {"ok": False})[1] == ["migrate", "migrate", "seed"]
-    world, calls = run(*[error] * 100)
+    """These errors mean that the function never started, so a retry can't run a migration twice."""
+    _, calls = deploy_with_steps(error, OK, {"ok": False})
+    assert calls == ["migrate", "migrate", "seed"]
+    world, calls = deploy_with_steps(*[error] * 100)
     assert world.end == ("Failed", "PreDeployFailed")
     assert {*calls} == {"migrate"}
 
 
-def test_the_state_is_not_retried_after_a_crash():
+def test_run_pre_deploy_is_not_retried_after_a_crash():
+    """A migration may already have run."""
     crashes = []
 
     def crash(world):
         crashes.append(world.hub.now)
         raise Dead
 
-    world, _ = run(prepare=crash)
+    world, _ = deploy_with_steps(prepare=crash)
     assert world.end == ("Failed", Dead.asl)
     assert len(crashes) == 1
     assert world.engine.all == {}
 
 
 def test_no_step_runs_if_an_alarm_would_roll_the_deployment_back():
-    world, calls = run(prepare=lambda world: world.aws.alarms.add(ALARM))
+    world, calls = deploy_with_steps(prepare=lambda world: world.aws.alarms.add(ALARM))
     assert world.end == ("Failed", "DeploymentRefused")
     assert calls == []
     assert "--ignore-firing-alarms" in world.cause
@@ -126,7 +132,7 @@ def test_no_step_runs_during_another_deployment():
         world.engine.create("by hand", world.first.data["revision"]["from"], ignores_alarms=False)
         world.hub.sleep(10)
 
-    world, calls = run(prepare=deploy_by_hand)
+    world, calls = deploy_with_steps(prepare=deploy_by_hand)
     assert world.end == ("Failed", "DeploymentActive")
     assert calls == []
 
@@ -134,46 +140,52 @@ def test_no_step_runs_during_another_deployment():
 @pytest.mark.extended
 @pytest.mark.parametrize("key", ["asServed", "ignoreAlarms"])
 def test_a_rollback_skips_the_steps(key):
-    world, calls = run(request={"taskDefinition": "sample:11", key: True})
+    """Either key makes a request for an existing revision a rollback."""
+    world, calls = deploy_with_steps(request={"taskDefinition": "sample:11", key: True})
     assert world.end == ("Deployed", "")
     assert calls == []
 
 
 @pytest.mark.extended
 def test_the_rollback_command_skips_the_steps():
-    service = Mock(configuration=load(ETCD.configuration, {"checks": [STEP]}), views=Views(None))
+    service = Mock(
+        configuration=load(ETCD.configuration, {"checks": [FUNCTION_STEP]}), views=Views(None)
+    )
     service.alarms.describe.return_value = ()
     options = parser("rollback").parse_args(["rollback", "--to", "sample:11"])
     request = {key: value for key, value in _request(options, service, None).items() if value}
-    world, calls = run(request=request)
+    world, calls = deploy_with_steps(request=request)
     assert world.end == ("Deployed", "")
     assert calls == []
 
 
-def test_the_manual_shows_the_real_event():
+def test_the_manuals_example_event_has_the_keys_that_a_step_receives():
     (block,) = (
-        one for one in blocks() if (one.heading, one.language) == ("Function steps", "json")
+        candidate
+        for candidate in blocks()
+        if (candidate.heading, candidate.language) == ("Function steps", "json")
     )
-    assert json.loads(block.text).keys() == run({"ok": False})[0].step_event.keys()
+    world, _ = deploy_with_steps({"ok": False})
+    assert json.loads(block.text).keys() == world.step_event.keys()
 
 
-STEP = {"name": "a", "when": "pre-deploy", "function": "f", "seconds": 780}
-COMMAND = {"name": "c", "when": "pre-deploy", "command": ["/app", "migrate"]}
+FUNCTION_STEP = {"name": "a", "when": "pre-deploy", "function": "f", "seconds": 780}
+COMMAND_STEP = {"name": "c", "when": "pre-deploy", "command": ["/app", "migrate"]}
 
 
 @pytest.mark.parametrize(
     ("checks", "problem"),
     [
-        ([{**STEP, "function": "", "path": "/"}], "requires `function`"),
-        ([{**STEP, "when": "BeforeInstall"}], "pre-deploy"),
-        ([{**STEP, "when": ""}], "the limit is 60"),
-        ([STEP, {**STEP, "name": "b", "seconds": 1}], "the limit is 780"),
-        ([{**COMMAND, "function": "f"}], "exactly one"),
-        ([{**COMMAND, "when": ""}], 'requires when = "pre-deploy"'),
-        ([{**COMMAND, "command": ["/app migrate"]}], "each argument separately"),
-        ([{**COMMAND, "command": [""]}], "each argument separately"),
-        ([{**COMMAND, "command": ["/app", "x" * 1300]}], "at most 1,300 characters"),
-        ([COMMAND, {**COMMAND, "name": "b", "seconds": 28_000}], "the limit is 28800"),
+        ([{**FUNCTION_STEP, "function": "", "path": "/"}], "requires `function`"),
+        ([{**FUNCTION_STEP, "when": "BeforeInstall"}], "pre-deploy"),
+        ([{**FUNCTION_STEP, "when": ""}], "the limit is 60"),
+        ([FUNCTION_STEP, {**FUNCTION_STEP, "name": "b", "seconds": 1}], "the limit is 780"),
+        ([{**COMMAND_STEP, "function": "f"}], "exactly one"),
+        ([{**COMMAND_STEP, "when": ""}], 'requires when = "pre-deploy"'),
+        ([{**COMMAND_STEP, "command": ["/app migrate"]}], "each argument separately"),
+        ([{**COMMAND_STEP, "command": [""]}], "each argument separately"),
+        ([{**COMMAND_STEP, "command": ["/app", "x" * 1300]}], "at most 1,300 characters"),
+        ([COMMAND_STEP, {**COMMAND_STEP, "name": "b", "seconds": 28_000}], "the limit is 28800"),
     ],
 )
 def test_invalid_steps_are_rejected(checks, problem):
@@ -181,11 +193,15 @@ def test_invalid_steps_are_rejected(checks, problem):
         load(ETCD.configuration, {"checks": checks})
 
 
-def test_a_command_gets_an_hour_by_default():
-    assert load(ETCD.configuration, {"checks": [STEP, COMMAND]}).checks[1].seconds == 3600
+def test_a_command_step_times_out_after_an_hour_by_default():
+    assert (
+        load(ETCD.configuration, {"checks": [FUNCTION_STEP, COMMAND_STEP]}).checks[1].seconds
+        == 3600
+    )
 
 
-def test_a_rehearsal_runs_a_command_on_this_machine_only_if_asked(tmp_path):
+def test_a_local_rehearsal_skips_command_steps_unless_run_pre_deploy_is_set(tmp_path):
+    """The command would run on the user's own machine. The numeric options don't matter here."""
     file = tmp_path / "quorumshift.toml"
     step = '\n[[checks]]\nname = "migrate"\nwhen = "pre-deploy"\ncommand = ["/app"]\n'
     file.write_text(ETCD.configuration.read_text() + step)
@@ -195,11 +211,11 @@ def test_a_rehearsal_runs_a_command_on_this_machine_only_if_asked(tmp_path):
     assert len(replace(options, run_pre_deploy=True).overrides["checks"]) == 1
 
 
-def test_a_guard_rejects_steps_that_other_tools_would_bypass():
+def test_rolling_mode_rejects_pre_deploy_steps_because_other_tools_would_bypass_them():
     with pytest.raises(InvalidConfiguration, match="in your CI pipeline"):
-        load(ROOT / "tests/testdata/rolling.toml", {"checks": [STEP]})
+        load(ROOT / "tests/testdata/rolling.toml", {"checks": [FUNCTION_STEP]})
 
 
-def test_a_guards_stored_checks_stay_readable_for_older_commands():
+def test_a_guards_stored_checks_omit_the_keys_that_older_clis_cannot_read():
     guard = load(ROOT / "tests/testdata/rolling.toml", {"checks": [{"name": "a", "function": "f"}]})
     assert {"when", "command"}.isdisjoint(json.loads(as_stored(guard))["checks"][0])

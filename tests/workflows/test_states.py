@@ -1,4 +1,5 @@
-"""The table of states is what the state machines have, and nothing else writes a state's name."""
+"""The table in ``quorumshift/states.py`` matches the state machines, and defines every state
+name."""
 
 from __future__ import annotations
 
@@ -37,14 +38,18 @@ LONGEST_DESCRIPTION = 256
 @pytest.mark.parametrize(
     ("name", "states"), [("deploy", DEPLOY), ("handover", HANDOVER), ("repair", REPAIRS)]
 )
-def test_the_table_lists_the_states_of_the_machine(name: str, states: tuple[State, ...]) -> None:
-    found = {key: (type_of(one), one["Comment"]) for key, one in machine(name)["States"].items()}
-    assert found == {state.name: (state.type, state.comment) for state in states}
+def test_the_state_table_matches_each_machines_names_types_and_comments(
+    name: str, states: tuple[State, ...]
+) -> None:
+    actual = {
+        key: (type_of(fields), fields["Comment"]) for key, fields in machine(name)["States"].items()
+    }
+    assert actual == {state.name: (state.type, state.comment) for state in states}
 
 
-def test_a_guard_has_the_states_that_the_table_lists_for_it() -> None:
-    own = machine("guard")["States"].keys() - machine("deploy")["States"].keys()
-    assert own == {state.name for state in ROLLING}
+def test_the_states_that_only_the_guard_has_match_the_rolling_state_table() -> None:
+    guard_only = machine("guard")["States"].keys() - machine("deploy")["States"].keys()
+    assert guard_only == {state.name for state in ROLLING}
 
 
 def test_no_two_states_share_a_name() -> None:
@@ -52,30 +57,31 @@ def test_no_two_states_share_a_name() -> None:
 
 
 def test_every_state_of_a_deployment_has_a_chapter() -> None:
+    """A *chapter* is the heading that a state is grouped under when progress is shown."""
     assert [state.name for state in DEPLOY if not state.chapter] == []
 
 
-def test_a_comment_fits_into_the_description_of_a_function() -> None:
+def test_each_task_states_comment_fits_in_a_lambda_function_description() -> None:
     for state in STATES.values():
         if state.type is StateType.TASK:
             assert len(state.comment) <= LONGEST_DESCRIPTION, state
 
 
-def quoted(file: Path) -> Iterator[str]:
-    """The states whose name is a text in ``file``."""
+def find_state_literals(file: Path) -> Iterator[str]:
+    """Yield the state names that appear as string literals in ``file``."""
     for node in ast.walk(ast.parse(file.read_text(encoding="utf-8"))):
         if isinstance(node, ast.Constant) and node.value in STATES:
             yield str(node.value)
 
 
 @pytest.mark.extended
-def test_a_state_is_quoted_in_the_table_in_its_workflow_and_in_the_grants_alone() -> None:
+def test_state_names_are_hard_coded_only_in_the_table_the_workflows_and_the_iam_grants() -> None:
     files = (file for folder in SOURCES for file in (ROOT / folder).rglob("*.py"))
     elsewhere = {
         (file.relative_to(ROOT).as_posix(), name)
         for file in files
         if file.relative_to(ROOT) not in {TABLE, *GRANTS, *WORKFLOWS}
-        for name in quoted(file)
+        for name in find_state_literals(file)
         if name not in OTHER_MEANINGS
     }
     assert elsewhere == set(), "import a constant from quorumshift/states.py"
