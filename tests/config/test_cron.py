@@ -68,7 +68,9 @@ FIELDS = strategies.lists(PARTS, min_size=1, max_size=2).map(",".join) | strateg
 
 @pytest.mark.slow
 @given(strategies.tuples(*[FIELDS | strategies.sampled_from(["*", "?"])] * 6))
-def test_the_embedded_aws_refuses_the_same(fields: tuple[str, ...]) -> None:
+def test_the_embedded_aws_and_the_configuration_reject_the_same_cron_expressions(
+    fields: tuple[str, ...],
+) -> None:
     """It reads what is only checked here."""
     expression = f"cron({' '.join(fields)})"
     said = []

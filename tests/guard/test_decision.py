@@ -605,7 +605,7 @@ def test_only_the_deployment_skips_it():
     assert alone("new1 new1 new1", done, since=999.0) is Rule.STABILISING
 
 
-def test_the_copies_are_compared_all_the_same():
+def test_copies_are_still_compared_when_their_rules_are_skipped():
     known, differ = three(skips=(Rule.COPIES_UNKNOWN, Rule.COPIES_DIFFER)), Agreement.DIFFER
     assert decided(ONE, known, COMPARES).move.compare
     assert step(decided(ONE, known, COMPARES, memory=compared(ONE, differ, "n2"))) == "release n1"

@@ -99,7 +99,7 @@ def test_it_never_undoes_a_later_delete(fleet):
     assert get(next(iter(fleet.tasks)), "deleted") is None
 
 
-def test_without_the_history_it_is_not_repeated(fleet):
+def test_an_unanswered_put_is_not_repeated_after_the_history_is_compacted(fleet):
     def compacted(etcd):
         put(etcd, "other", "1")
         revision = call(etcd, "/v3/kv/put", {"key": b64("other")})[1]["header"]["revision"]

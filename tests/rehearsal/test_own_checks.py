@@ -63,7 +63,7 @@ def test_a_bad_version_is_caught_when_a_tenth_of_the_users_has_it(tmp_path: Path
     assert result["quorum"]["lostSeconds"] == 0
 
 
-def test_its_metrics_give_it_away_too(tmp_path: Path) -> None:
+def test_a_metric_check_catches_a_slow_version_at_a_tenth_of_the_traffic(tmp_path: Path) -> None:
     """With the check on the page, and what the load balancer measures. The functions ask etcd over
     gRPC here, so that their packages are seen to have all that this needs."""
     described = quick(ETCD, tmp_path, {"[raft]": "[raft]\ngrpc = true"})

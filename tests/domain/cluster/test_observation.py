@@ -88,7 +88,7 @@ def test_and_list(names: str, text: str) -> None:
 class TestLimitedNodesInTheVerdict:
     allowed = Policy(allow_inferred=True)
 
-    def test_it_is_refused_at_once(self) -> None:
+    def test_a_cluster_of_limited_nodes_is_refused_at_once_by_default(self) -> None:
         assert assess(OLD, Policy(), FIRST).decision is Decision.ABORT
 
     def test_without_a_leader_it_waits(self) -> None:
@@ -111,7 +111,7 @@ class TestLimitedNodesInTheVerdict:
             verdict = assess(replace(OLD, membership=membership), self.allowed)
             assert verdict.decision is Decision.WAIT
 
-    def test_the_guard_says_the_same(self) -> None:
+    def test_blue_may_stop_on_an_inferred_member_list_only_with_allow_inferred(self) -> None:
         green = fleet(3, 3, voters="g1 g2 g3", leader="g1", limited="g1 g2 g3")
         assert termination_guard(green, Colour.BLUE, Policy()).decision is Decision.WAIT
         assert termination_guard(green, Colour.BLUE, self.allowed).decision is Decision.PROCEED

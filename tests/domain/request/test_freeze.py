@@ -43,7 +43,9 @@ def until(now: str, *texts: str) -> str | None:
         ("2026-12-24 09:00", [], None),
     ],
 )
-def test_when_it_ends(now: str, texts: list[str], ends: str | None) -> None:
+def test_a_freeze_lasts_until_the_end_of_all_adjoining_windows(
+    now: str, texts: list[str], ends: str | None
+) -> None:
     assert until(now, *texts) == ends
 
 

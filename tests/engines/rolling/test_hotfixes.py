@@ -142,7 +142,7 @@ def test_a_declared_cluster_without_a_ready_node_is_reported_promptly(faults, al
         assert at.json(0, "status")["next"].count("`unlock node-1`") == alerts
 
 
-def test_it_is_also_reported_between_deployments(tmp_path):
+def test_a_declared_cluster_without_a_ready_node_is_reported_between_deployments(tmp_path):
     with terminal("static,declared,outside,wide", tmp_path, "hang@0#1") as at:
         at.world.event("ECS Task State Change")
         at.wait(240)
