@@ -21,6 +21,8 @@ NEED_NO_WHEEL = {"pysyncobj", "stepfunctions", "pywin32"}
 """Two are plain Python; one is for Windows."""
 NOT_YET = {15: {"orjson"}}
 """Only the tests need it; CONTRIBUTING.md says so."""
+ONLY_ON = {"pyyaml-ft": 13}
+"""Packages that are installed on only one minor version. This one is for mutmut's parser."""
 
 
 @pytest.mark.parametrize("minor", MINORS)
@@ -32,6 +34,7 @@ def test_every_locked_package_has_a_wheel(minor: int) -> None:
         one["name"]
         for one in lock["package"]
         if "registry" in one["source"]
+        and ONLY_ON.get(one["name"], minor) == minor
         and not any(
             fits & parse_wheel_filename(wheel["url"].rpartition("/")[2])[3]
             for wheel in one.get("wheels", ())

@@ -12,7 +12,7 @@ import pytest
 from quorumshift.cli.commands.manual import pages, resolve
 from tests.pages.blocks import PAGES, ROOT
 
-_FOLDERS = "benchmarks|docs|examples|infra|mutation|packages|quorumshift|tasks|tests|workflows"
+_FOLDERS = "benchmarks|docs|examples|infra|packages|quorumshift|tasks|tests|workflows"
 
 
 def text_of(page: Path) -> str:

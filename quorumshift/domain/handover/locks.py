@@ -123,6 +123,8 @@ def quorum_lock_step(
                 "voter."
             )
             return lock_step(StepKind.RELEASE, useless, text)
+        # The order matters only if we can't lock a whole quorum, because any locked quorum
+        # survives when either colour is stopped.
         if free < missing:
             unlocked = _most_needed_first(useful, held, quorum(len(voters)))
         chosen = unlocked[: max(0, min(missing, free))]

@@ -144,7 +144,7 @@ def _is_steady(known: Knowledge) -> bool:
     """Whether a held version runs on the same healthy voters as in the last scheduled run."""
     observation = known.observation
     if not (observation.record and observation.record.holds(observation.services)):
-        return False
+        return False  # The result is only used during a hold, so save the read below.
     healthy = observation.healthy_tasks
     last = known.reported_health
     is_whole = len(healthy) >= observation.facts.observation.desired_voters
