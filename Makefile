@@ -50,7 +50,7 @@ check:
 	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/ruff check .
 	$(RUN)/ruff format --check .
-	$(RUN)/lint-imports --no-logo
+	$(RUN)/lint-imports --no-logo scripts/imports.toml
 	$(RUN)/codespell -D - -D scripts/words.txt
 	$(RUN)/ty check --output-format concise
 	$(RUN)/mypy --config-file scripts/mypy.toml

@@ -107,7 +107,7 @@ def test_the_zip_is_small_and_no_handler_may_import_what_it_lacks(zipped: Path) 
     assert not inside & lacking
     parts = ("/doctor.py", "/cdk.py")
     assert not [name for name in zipfile.ZipFile(zipped).namelist() if name.endswith(parts)]
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
+    project = tomllib.loads((ROOT / "scripts/imports.toml").read_text("utf-8"))
     assert any(
         contract.get("source_modules") == ["tasks"]
         and lacking <= set(contract["forbidden_modules"])
