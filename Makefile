@@ -1,29 +1,30 @@
-# Every target sets up what it needs by itself; ARGS passes options on.
+# Each target installs its own dependencies. Use ARGS to pass options, for example:
 #   make rehearse ARGS="--nodes 5 --output json"
 ARGS ?=
 PART ?=
 RUN := .venv/bin
 
-# Images for containers often tell Python to keep no bytecode. Then each of the many processes of a
-# rehearsal or a test compiles its libraries anew, which takes most of the machine.
+# Container images often disable Python's bytecode cache. Tests and rehearsals start many processes,
+# which would then spend most of the CPU time recompiling the same libraries.
 unexport PYTHONDONTWRITEBYTECODE
 
-# Where scripts/servers.sh puts the real servers.
+# scripts/servers.sh installs the real servers in this directory.
 export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
 export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
 
 .PHONY: rehearse playground test gate coverage test-seams test-full check audit unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
 
+# Run a deployment under load against the simulated AWS.
 rehearse:
 	@scripts/setup.sh rehearsal infra
 	@exec $(RUN)/quorumshift rehearse $(ARGS)
 
-# An unguarded etcd in an embedded account, for docs/try-it.md.
+# Start an unguarded etcd cluster in a simulated AWS account, for docs/try-it.md.
 playground:
 	@scripts/setup.sh rehearsal infra
 	@exec $(RUN)/quorumshift rehearse --playground
 
-# The quick suite. Every worker collects all tests, so more than eight workers gain little.
+# Run the quick suite. Every worker collects all tests, so more than eight workers gain little.
 PARALLEL := -n auto --maxprocesses 8 --dist worksteal
 test:
 	@scripts/setup.sh rehearsal infra workflows dev
@@ -31,21 +32,22 @@ test:
 
 gate: test
 
-# Line coverage of the quick suite, in the terminal and in build/coverage/html.
+# Report the quick suite's line coverage, in the terminal and in build/coverage/html.
 coverage:
 	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/pytest $(PARALLEL) --cov --cov-report term --cov-report html $(ARGS)
 
-# The extended suite: the rest of what CI runs. It installs five servers and Chromium.
+# Run the extended suite, as CI does. This installs the servers that it needs, and Chromium.
 test-seams:
 	@scripts/setup.sh rehearsal infra workflows dev
 	@exec $(RUN)/python -m tests.parts $(ARGS) --seams
 
-# The checks and every test, or only some parts: make test-full PART=nats
+# Run the checks and every test. To run only some parts: make test-full PART=nats
 test-full: $(if $(PART),,check)
 	@scripts/setup.sh rehearsal infra workflows dev
 	@exec $(RUN)/python -m tests.parts $(ARGS) $(PART)
 
+# Check the style, formatting, imports, spelling and types.
 check:
 	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/ruff check .
@@ -55,14 +57,14 @@ check:
 	$(RUN)/ty check --output-format concise
 	$(RUN)/mypy --config-file scripts/mypy.toml
 
-# Known vulnerabilities in what we ship: the locked libraries of the command, its extras and Lambda.
+# Check the locked dependencies of the CLI, its extras and Lambda for known vulnerabilities.
 audit:
 	@scripts/setup.sh audit
 	@mkdir -p build
 	scripts/uv.sh export --locked --quiet --all-extras --no-default-groups --group functions --no-emit-workspace --output-file build/shipped.txt
 	$(RUN)/pip-audit --strict --disable-pip --requirement build/shipped.txt
 
-# The tests that ARGS names, slow or not, in one process.
+# Run the tests that ARGS selects in one process, including slow ones.
 unit:
 	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/pytest -rfEs --suite all $(if $(ARGS),$(ARGS),-m "not slow")
@@ -74,24 +76,23 @@ mutants:
 	@$(RUN)/mutmut results > build/mutants/results.txt
 	@sed '/: not checked$$/d' build/mutants/results.txt
 
-# The crash matrix: every single fault, and 100,000 schedules of several (CONTRIBUTING.md).
+# Run the crash matrix: every single fault, then 100,000 combinations (see CONTRIBUTING.md).
 soak:
 	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/python -m tests.crash $(ARGS)
 
-# The tests of etcd's adapter and of the launcher against the servers of these Debian releases (docs/servers/etcd.md).
+# Test the etcd adapter and the launcher with etcd from these Debian releases (docs/servers/etcd.md).
 etcds:
 	@scripts/setup.sh rehearsal infra workflows dev
 	scripts/etcds.sh $(or $(ARGS),bookworm trixie sid)
 
-# The example in Go, with the hashicorp/raft of these Debian releases (docs/servers/your-own-raft.md).
+# Test the Go example with hashicorp/raft from these Debian releases (docs/servers/your-own-raft.md).
 hashicorps:
 	@scripts/setup.sh rehearsal infra workflows dev
 	scripts/hashicorps.sh $(or $(ARGS),bookworm sid)
 
-# After a change of workflows/: renders the golden files that the infrastructure deploys.
-# After a change of a message: writes tests/testdata/failures.txt.
-# After a change of an option, a key or a grant: writes the reference pages.
+# Regenerate the state machine definitions, tests/testdata/failures.txt and the reference pages.
+# Run this after you change a workflow, a message, an option, a configuration key or a permission.
 golden:
 	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/python -m workflows
@@ -101,18 +102,18 @@ golden:
 # Run this after `uv lock`. It exports the locked versions for the Lambda layer and for pip users.
 libraries:
 	@scripts/setup.sh dev
-	@echo "# What the functions of some services need, as uv.lock has it: \`make libraries\` writes this file." > infra/packaging/libraries.txt
+	@echo "# The Lambda functions' optional libraries. Generated from uv.lock by \`make libraries\`." > infra/packaging/libraries.txt
 	@$(RUN)/uv export --frozen --only-group functions --no-emit-project --no-header --no-annotate --quiet >> infra/packaging/libraries.txt
 	@echo "# Generated from uv.lock by \`make libraries\`. Install it with \`pip install --no-deps -r\`:" > requirements-dev.txt
 	@echo "# the list is complete, and the Step Functions SDK would otherwise pull in SageMaker." >> requirements-dev.txt
 	@$(RUN)/uv export --frozen --no-hashes --no-header --no-annotate --quiet >> requirements-dev.txt
 
-# The wheels of the three distributions. Those of another version would conflict in `dist/*.whl`.
+# Build the three wheels. Delete old ones first, so that `dist/*.whl` matches only one version.
 dist:
 	@rm -f dist/*.whl
 	scripts/uv.sh build --quiet --wheel --all-packages --out-dir dist
 
-# After a change of a .proto file.
+# Regenerate the Python modules after you change a .proto file.
 proto: RELAY := quorumshift/servers/snaketron
 proto: ETCD := quorumshift/servers/etcd
 proto:
@@ -120,11 +121,12 @@ proto:
 	$(RUN)/python -m grpc_tools.protoc -I $(RELAY) --python_out=$(RELAY) --pyi_out=$(RELAY) game_relay.proto
 	$(RUN)/python -m grpc_tools.protoc -I $(ETCD) --python_out=$(ETCD) --pyi_out=$(ETCD) wire.proto
 
+# Generate the CloudFormation templates.
 synth:
 	@scripts/setup.sh infra
 	$(RUN)/python -m infra $(ARGS)
 
-# What goes to Lambda, for both processors, without Docker.
+# Build the Lambda packages for both CPU architectures. This doesn't need Docker.
 package:
 	@scripts/setup.sh infra
 	$(RUN)/python -m infra.packaging $(ARGS)

@@ -1,84 +1,120 @@
 name: Deploy with quorumshift
-description: Starts a deployment of a service that carries a Raft cluster, or waits for another step's, and ends as it ended
+description: >-
+  Deploy a Raft cluster on Amazon ECS, or wait for another step's deployment, and report the result.
 author: quorumshift
 
 inputs:
   state-machine:
-    description: ARN of the state machine deploy (output Deploy of the service's stack)
+    description: The ARN of the deploy state machine, from the stack's Deploy output.
     required: true
   role-to-assume:
-    description: ARN of the role to assume through OIDC (output GitHubRole of the stack); leave it out if an earlier step has set up credentials
+    description: >-
+      The ARN of the IAM role to assume through OIDC, from the stack's GitHubRole output. Omit it if
+      an earlier step has configured AWS credentials.
     default: ""
   region:
-    description: AWS region
+    description: The AWS Region of the state machine.
     required: true
   task-definition:
-    description: "What to deploy: current, previous, family:revision, a revision's ARN, or the path of a JSON file to register"
+    description: >-
+      The task definition to deploy: current, previous, family:revision, a revision's ARN, or the
+      path of a JSON file to register.
     default: ""
   pinned-image:
-    description: "true: the task-definition file already has the right image, so don't warn that it may not be the pushed commit's"
+    description: >-
+      Set to true if the task-definition file already has the right image. This turns off the
+      warning that the image may not match the pushed commit.
     default: ""
   apply-settings:
-    description: "true: deploy the task settings that a stack update left pending, with the serving image unless you set image or source"
+    description: >-
+      Set to true to deploy the task settings that a stack update left pending. This keeps the
+      serving image, unless you set image or source, or have changed service.image_tag.
     default: ""
   every-node:
-    description: "true: with a service for each node, the others get what task-definition changes in the first"
+    description: >-
+      If each node has its own ECS service, set to true to copy your task-definition changes to
+      every node. Otherwise, the first node gets all the changes and the others get only the new
+      image.
     default: ""
   image:
-    description: "What to deploy: an image, by tag or digest; everything else comes from task-definition, or from the live revision"
+    description: >-
+      The tag, digest or full URI of the image to deploy. The other settings come from
+      task-definition, or from the current revision if that input is empty.
     default: ""
   source:
-    description: "What to deploy: a commit that CodeBuild builds first, as owner/name@commit; everything else comes from task-definition, or from the live revision"
+    description: >-
+      A commit to build with CodeBuild and deploy, as owner/name@commit. The other settings come
+      from task-definition, or from the current revision if that input is empty.
     default: ""
   description:
-    description: Why you deploy, such as a commit message; its first line is kept, up to 200 characters
+    description: >-
+      A note about the deployment, such as a commit message. Only the first line is kept, up to 200
+      characters.
     default: ""
   deployment-config:
-    description: "How traffic moves: the name of a CodeDeploy configuration, or a strategy of ECS; the service's own by default"
+    description: >-
+      How to shift traffic: the name of a CodeDeploy deployment configuration or, with the ecs
+      engine, a strategy such as canary:10%/5m. Defaults to the service's setting.
     default: ""
   irreversible:
-    description: "true: the old version cannot read what the new one stores, so there is no way back; the service's own setting by default"
+    description: >-
+      Set to true if the old version can't read the data that the new one writes. A rollback is then
+      allowed only early in the deployment. Defaults to deployment.irreversible in quorumshift.toml.
     default: ""
   override-freeze:
-    description: Why it is deployed although nothing new should be deployed now (deployment.freeze)
+    description: To deploy during a deployment freeze (deployment.freeze), set this to your reason.
     default: ""
   ignore-firing-alarms:
-    description: "true: ignore the alarms that are already firing, to deploy a fix; any other alarm still triggers a rollback"
+    description: >-
+      Set to true to ignore the alarms that are already firing, so that you can deploy a fix. Any
+      other alarm still triggers a rollback.
     default: ""
   allow-degraded:
-    description: "true: for blue/green, deploy even if old nodes are missing or unhealthy; a quorum is still required"
+    description: >-
+      Set to true to deploy even if old nodes are missing or unhealthy. A quorum is still required.
+      Blue/green only.
     default: ""
   when-busy:
-    description: "What to do if another deployment is running: fail (the default), skip, or replace, which rolls the other one back first"
+    description: >-
+      What to do if another deployment is running: fail (the default), skip or replace. With
+      replace, the other deployment is rolled back first.
     default: ""
   wait:
-    description: "Deploy nothing, and wait for the guard's verdict on another step: before in a step ahead of that one, after in a step behind it"
+    description: >-
+      Wait for a guarded deployment that another step starts, instead of deploying. Use the action
+      twice: with "wait: before" before that step, and with "wait: after" after it.
     default: ""
   outcome:
-    description: "With wait: after, the outcome of the step that deploys"
+    description: >-
+      With "wait: after", set this to the outcome of the step that deploys (steps.<id>.outcome).
     default: ""
   skip-queue:
-    description: "With wait: before, true continues immediately even if another deployment is running. This is automatic while the cluster is down"
+    description: >-
+      With "wait: before", set to true to continue immediately even if another deployment is
+      running. This is automatic while the cluster is down.
     default: ""
   role-duration-seconds:
-    description: How long the credentials last, and so how long the job can follow the deployment; the stack's role allows six hours
+    description: >-
+      How long the assumed role's credentials last, which limits how long the job can follow the
+      deployment. The stack's role allows up to six hours.
     default: "14400"
 
 outputs:
   execution-arn:
-    description: ARN of the execution, set as soon as it has started
+    description: The ARN of the Step Functions execution, set as soon as it starts.
     value: ${{ steps.follow.outputs.execution-arn }}
   ending:
-    description: "How it ended: deployed, rolledBack, refused, skipped, failed, stopped, or timedOut"
+    description: >-
+      The deployment's result: deployed, rolledBack, refused, skipped, failed, stopped or timedOut.
     value: ${{ steps.follow.outputs.ending }}
   task-definition:
-    description: ARN of the revision that was deployed, or should have been
+    description: The ARN of the requested task definition revision, even if the deployment failed.
     value: ${{ steps.follow.outputs.task-definition }}
   deployment-id:
-    description: Id of the deployment, if one was created
+    description: The deployment's ID, if one was created.
     value: ${{ steps.follow.outputs.deployment-id }}
   report:
-    description: "Path of a page that shows the whole deployment, as one HTML file; a later step can keep it"
+    description: The path of the deployment's HTML report, which a later step can upload.
     value: ${{ steps.follow.outputs.report }}
 
 runs:
@@ -115,11 +151,11 @@ runs:
         QUORUMSHIFT_WAIT: ${{ inputs.wait }}
         QUORUMSHIFT_OUTCOME: ${{ inputs.outcome }}
         QUORUMSHIFT_SKIP_QUEUE: ${{ inputs.skip-queue }}
-      # -P: Python imports nothing from the job's own checkout. exec: when the job is cancelled, the
-      # runner's signal reaches Python, not a shell that waits for it.
+      # -P stops Python from importing modules from the job's checkout. exec replaces the shell, so
+      # that Python receives the runner's signal when the job is cancelled.
       run: |
         if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'; then
-          echo "::error title=quorumshift::Python 3.11 or newer is needed; use ubuntu-24.04, or set Python up in an earlier step"
+          echo "::error title=quorumshift::Python 3.11 or newer is needed. Use ubuntu-24.04, or run actions/setup-python in an earlier step."
           exit 2
         fi
         PYTHONPATH="$QUORUMSHIFT_HOME" exec python3 -P -m quorumshift.cli.action

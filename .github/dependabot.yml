@@ -1,6 +1,6 @@
 version: 2
 updates:
-  # If a library of the functions changes, add the result of `make libraries` to the pull request.
+  # Run `make libraries` on each of these pull requests, and commit the result.
   - package-ecosystem: uv
     directory: /
     schedule:
@@ -10,9 +10,9 @@ updates:
     groups:
       libraries:
         update-types: [minor, patch]
-        exclude-patterns: [moto] # the embedded AWS patches its internals
+        exclude-patterns: [moto] # the simulated AWS patches its internals
 
-  # The workflows, and action.yml.
+  # Updates the actions that the workflows and action.yml use.
   - package-ecosystem: github-actions
     directory: /
     schedule:

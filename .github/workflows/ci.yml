@@ -1,4 +1,4 @@
-# The checks, the quick suite and the extended suite: the same commands as in .ci/run.
+# Runs the checks, the quick suite and the extended suite. .ci/run does the same locally.
 name: ci
 
 on:
@@ -22,7 +22,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:
-      contents: read # to check the code out
+      contents: read # to check out the code
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -30,7 +30,7 @@ jobs:
       - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
         with:
           python-version: ${{ matrix.python }}
-      - run: python -m venv .venv # or scripts/which_python.py may prefer the system's
+      - run: python -m venv .venv # otherwise, scripts/which_python.py may pick the system Python
       - run: make check
       - run: make test
       - name: Extended tests that need no extra server # the seams job runs them on the oldest Python
@@ -53,11 +53,11 @@ jobs:
     timeout-minutes: 45
     # scripts/servers.sh needs Debian and conda, and some servers need user namespaces.
     container:
-      image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] it has no secret
+      image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] this job uses no secrets
       options: --init --privileged
       volumes: ["/usr/share/miniconda:/usr/share/miniconda"]
     permissions:
-      contents: read # to check the code out
+      contents: read # to check out the code
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -70,7 +70,7 @@ jobs:
           name: logs-seams
           path: build/test-logs
 
-  # The README's line and the main job, as a new user of each system runs them.
+  # Installs quorumshift from a git URL on each operating system, and runs a new user's first commands.
   install:
     name: install on ${{ matrix.system }}
     strategy:
@@ -80,7 +80,7 @@ jobs:
     runs-on: ${{ matrix.system }}
     timeout-minutes: 30
     permissions:
-      contents: read # to check the code out
+      contents: read # to check out the code
     defaults:
       run:
         shell: bash
@@ -96,7 +96,7 @@ jobs:
           cd ..
           python -m venv installed
           PATH="$PWD/installed/bin:$PWD/installed/Scripts:$PATH"
-          python -m pip install --upgrade pip # an older one refuses a file URL without a host
+          python -m pip install --upgrade pip # older versions reject a file URL without a host
           pip install "quorumshift[rehearsal] @ git+$url"
           mkdir orders && cd orders
           quorumshift --help

@@ -1,6 +1,9 @@
-# Deploys on a push to release, and by hand. Needs three variables of the environment "production":
-# AWS_REGION, AWS_ROLE_ARN (output GitHubRole of the stack) and STATE_MACHINE_ARN (output Deploy).
-# Without the two ARNs the deployment is skipped. See docs/reference/github-actions.md
+# Deploys when you push to the release branch, or run the workflow manually.
+# Set these variables in the "production" environment (see docs/reference/github-actions.md):
+#   AWS_REGION
+#   AWS_ROLE_ARN       the stack's GitHubRole output
+#   STATE_MACHINE_ARN  the stack's Deploy output
+# If neither ARN is set, the deployment is skipped.
 # In quorumshift.toml, build.repository and github.repository must both name this repository.
 name: deploy
 
@@ -10,19 +13,20 @@ on:
   workflow_dispatch:
     inputs:
       task-definition:
-        description: "current, previous, family:revision, or an ARN; the default is current"
+        description: >-
+          The task definition (current, previous, family:revision or an ARN). Defaults to current
         type: string
       every-node:
-        description: With a service for each node, all get what the task definition changes
+        description: Copy the task definition's changes to every node's service
         type: boolean
       image:
-        description: An image, by tag or digest, instead of a task definition
+        description: The tag or digest of an image to deploy
         type: string
       description:
-        description: Why you deploy, for people
+        description: A note about why you are deploying
         type: string
       deployment-config:
-        description: How traffic moves; the default is the service's own configuration
+        description: How to shift traffic. Defaults to the service's setting
         type: string
       ignore-firing-alarms:
         description: Ignore the alarms that are already firing, to deploy a fix
@@ -33,7 +37,7 @@ on:
 
 permissions: {}
 
-# One deployment at a time. The next run waits, and never cancels the one that runs.
+# Run one deployment at a time. A new run waits instead of cancelling the current one.
 concurrency:
   group: ${{ github.workflow }}
   cancel-in-progress: false
@@ -43,9 +47,9 @@ jobs:
     name: deploy
     runs-on: ubuntu-24.04
     environment: production
-    timeout-minutes: 240 # as long as the credentials last
+    timeout-minutes: 240 # the credentials expire after four hours
     permissions:
-      contents: read # to check the repository out
+      contents: read # to check out the code
       id-token: write # to assume the role
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -70,11 +74,11 @@ jobs:
           else
             echo "image=$GITHUB_SHA" # your own build has pushed this tag
           fi >>"$GITHUB_OUTPUT"
-      # Another repository names this one's commit here, in place of ./. zizmor would have the
-      # newer way to write "this repository", which self-hosted runners need not know yet.
+      # In your own repository, replace ./ with <owner>/quorumshift@<commit>. zizmor prefers a newer
+      # syntax for "this repository", but self-hosted runners may not support it yet.
       - uses: ./ # zizmor: ignore[self-repository]
         id: deploy
-        # The condition of a job cannot read the variables of its environment.
+        # This condition is on the step because a job's condition can't read its environment's vars.
         if: vars.STATE_MACHINE_ARN || vars.AWS_ROLE_ARN
         with:
           state-machine: ${{ vars.STATE_MACHINE_ARN }}
@@ -90,8 +94,8 @@ jobs:
           ignore-firing-alarms: ${{ inputs.ignore-firing-alarms }}
           allow-degraded: ${{ inputs.allow-degraded }}
       - if: steps.deploy.outcome == 'skipped'
-        run: echo "::warning::Nothing was deployed. Set the variables of docs/reference/github-actions.md in the environment production."
-      # The page of the deployment, which anybody who may read the repository can open.
+        run: echo "::warning::Nothing was deployed. Set AWS_REGION, AWS_ROLE_ARN and STATE_MACHINE_ARN in the production environment (see docs/reference/github-actions.md)."
+      # Upload the HTML report. Anyone with read access to the repository can open it.
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: ${{ !cancelled() && steps.deploy.outputs.report != '' }}
         with:

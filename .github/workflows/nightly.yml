@@ -1,4 +1,4 @@
-# Every test, the crash matrix with new seeds, and an audit of the libraries.
+# Runs every test and the crash matrix with new seeds, and checks for vulnerable dependencies.
 name: nightly
 
 on:
@@ -15,15 +15,15 @@ jobs:
   parts:
     name: parts
     permissions:
-      contents: read # to check the code out
-    uses: ./.github/workflows/parts.yml # zizmor: ignore[self-repository] as in deploy.yml
+      contents: read # to check out the code
+    uses: ./.github/workflows/parts.yml # zizmor: ignore[self-repository] see deploy.yml
 
   audit:
     name: audit
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
-      contents: read # to check the code out
+      contents: read # to check out the code
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -39,12 +39,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     permissions:
-      contents: read # to check the code out
+      contents: read # to check out the code
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - shell: bash # with pipefail
+      - shell: bash # enables pipefail, so that tee doesn't hide a failure
         run: make soak ARGS="--engine $ENGINE --jobs 4 --schedules 2000 --first $((GITHUB_RUN_NUMBER * 2000))" 2>&1 | tee soak.log
         env:
           ENGINE: ${{ matrix.engine }}

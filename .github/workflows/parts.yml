@@ -1,4 +1,4 @@
-# Every test, with a job for each part of tests/parts/table.py.
+# Runs every test, with one job for each part in tests/parts/table.py.
 name: parts
 
 on: workflow_call
@@ -40,16 +40,16 @@ jobs:
     timeout-minutes: 120
     # scripts/servers.sh needs Debian and conda, and some servers need user namespaces.
     container:
-      image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] it has no secret
+      image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] this job uses no secrets
       options: --init --privileged
       volumes: ["/usr/share/miniconda:/usr/share/miniconda"]
     permissions:
-      contents: read # to check the code out
+      contents: read # to check out the code
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-          fetch-depth: 0 # the test of an upgrade deploys an earlier release first
+          fetch-depth: 0 # the upgrade test deploys an earlier release first
       - run: git config --system safe.directory '*' # the checkout belongs to the runner's user
       - run: PATH=$PATH:/usr/share/miniconda/condabin make test-full
         env:

@@ -1,4 +1,4 @@
-# Builds the wheels of a tag, once every part has passed on its commit.
+# Runs the full test suite on a tagged commit, and builds the wheels if it passes.
 name: release
 
 on:
@@ -14,8 +14,8 @@ jobs:
   parts:
     name: parts
     permissions:
-      contents: read # to check the code out
-    uses: ./.github/workflows/parts.yml # zizmor: ignore[self-repository] as in deploy.yml
+      contents: read # to check out the code
+    uses: ./.github/workflows/parts.yml # zizmor: ignore[self-repository] see deploy.yml
 
   wheels:
     name: wheels
@@ -23,7 +23,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
-      contents: read # to check the code out
+      contents: read # to check out the code
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
