@@ -1,0 +1,1 @@
+"""The benchmarks that ``make bench`` runs. See ``README.md`` in this folder."""

@@ -1,0 +1,35 @@
+"""Deploys consensus clusters on Amazon ECS without losing quorum.
+
+There are two modes. The *blue/green pipeline* starts a new set of tasks, and hands the Raft votes
+over to them before the old tasks stop. The *guard* uses ECS task scale-in protection to make a
+rolling deployment replace one node at a time.
+
+In both modes, a state machine from the repository's ``workflows/`` folder invokes the Lambda
+handlers in ``tasks/``, which call this package. The CDK app in ``infra/`` creates the AWS
+resources. To follow a blue/green deployment, start at ``workflows/deploy.py``. For the guard, start
+at ``guard/loop.py``.
+
+Imports go from the top of this table to the bottom. ``scripts/imports.toml`` has the exact rules.
+
+============  ==========================================================================
+``cli``       The command line and the GitHub action
+``selftest``  Tests either mode in an AWS account, using temporary services
+``adopt``     Drafts a ``quorumshift.toml`` for a new or existing service
+``install``   Installs and removes the guard
+``probe``     Tests undocumented AWS behaviour, and users' own Raft servers
+``doctor``    Checks the prerequisites for a deployment
+``report``    Formats status, plans and deployment history
+``wiring``    Builds the objects that handlers and commands use
+``engines``   The ways to replace tasks: CodeDeploy, ECS blue/green and rolling
+``servers``   Support for each type of server, such as etcd
+``guard``     The guard's control loop and decisions
+``adapters``  Implements the ports with AWS, HTTP and gRPC
+``usecases``  The logic behind the Lambda handlers
+``ports``     The interfaces for all I/O
+``registry``  Looks up a server or an engine by name
+``config``    Reads and validates ``quorumshift.toml``
+``domain``    Pure decision logic, such as judging health and planning a handover
+============  ==========================================================================
+
+``launcher`` is separate from these layers. It runs in the server's container.
+"""

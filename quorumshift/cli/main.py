@@ -67,6 +67,12 @@ COMMANDS = {name: does for commands in JOBS.values() for name, does in commands.
 _INTRODUCTION = """\
 Deploy consensus clusters on Amazon ECS without losing quorum.
 
+For blue/green deployments, create a pipeline. It starts new tasks, and hands
+the Raft votes over to them before the old tasks stop. For example, to
+configure a new etcd service and read how to deploy it:
+    quorumshift init --server etcd
+    quorumshift manual getting-started
+
 For rolling deployments, install the guard. It locks each voting node with ECS
 task scale-in protection, and unlocks one at a time during a deployment.
 For example, to guard services node-1 to node-3 in the ECS cluster named main:

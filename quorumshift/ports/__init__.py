@@ -1,6 +1,5 @@
-"""What the product needs from the outside, as protocols.
+"""The interfaces for all I/O, which ``quorumshift.adapters`` implements.
 
-The implementations are in ``quorumshift/adapters``. Each protocol raises ``Transient`` for a
-failure that another try may cure. The words are the domain's and not those of one deployment
-engine, so that ECS's own blue/green deployments fit behind the same protocols as CodeDeploy's.
+A method raises ``Transient`` if a retry might succeed. The interfaces use the domain's terms
+instead of one engine's, so that they fit both CodeDeploy and ECS blue/green deployments.
 """

@@ -1,0 +1,1 @@
+"""Formats status, plans and deployment history for the terminal, JSON, HTML and GitHub jobs."""
