@@ -109,9 +109,9 @@ class Wiring:
 
     @property
     def blue_green(self) -> BlueGreen:
-        from quorumshift.engines.blue_green import blue_green
+        from quorumshift.engines.blue_green import require_blue_green
 
-        return blue_green(self.engine)
+        return require_blue_green(self.engine)
 
     @cached_property
     def clock(self) -> Clock:
@@ -592,7 +592,7 @@ class Wiring:
     def periodic_reconciler(self) -> PeriodicReconciler:
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
         from quorumshift.domain.handover.facts import derive_facts
-        from quorumshift.usecases.maintenance import deploy_again
+        from quorumshift.usecases.maintenance import build_redeploy_request
         from quorumshift.usecases.periodic import PeriodicReconciler
 
         steps, settings = self.client("stepfunctions"), self.settings
@@ -616,7 +616,7 @@ class Wiring:
             policy=self.policy,
             bootstrapper=self.bootstrapper,
             maintain=lambda cluster, busy: self.maintainer.run(
-                derive_facts(cluster, self.dialect, self.policy), deploy_again, busy=busy
+                derive_facts(cluster, self.dialect, self.policy), build_redeploy_request, busy=busy
             ),
         )
 
@@ -740,9 +740,9 @@ class Wiring:
         return (self.engine.stopper_class() or DeploymentStopper)(
             executions=self.executions,
             deployments=self.deployments,
-            look=observe,
+            observe=observe,
             clock=self.clock,
             request=request,
-            tell=notify,
+            show_progress=notify,
             evidence=self.engine.storage(impatient).evidence,
         )

@@ -1,4 +1,4 @@
-"""State ``Act`` of the handover: does one step."""
+"""State ``Act`` of the handover: applies one step, such as promoting or removing a member."""
 
 from __future__ import annotations
 
@@ -14,9 +14,16 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.act``: ``{"refused"}``: why the step was refused, or empty if it was done. The next
-    poll shows the result."""
+    """Apply the planned handover step, and return the result for ``$.act``.
+
+    Its ``refused`` key says why the step was refused, and is empty if the step was applied.
+    """
     state = HandoverState.read(event)
-    planned, look = state.section(Iteration, "plan"), state.section(ClusterState, "observation")
-    asked = HandoverInput.read(event)
-    return dict(to_json(wiring().handover.act(planned, look, asked.deployment or None)))
+    planned, observation = (
+        state.section(Iteration, "plan"),
+        state.section(ClusterState, "observation"),
+    )
+    handover_input = HandoverInput.read(event)
+    return dict(
+        to_json(wiring().handover.act(planned, observation, handover_input.deployment or None))
+    )

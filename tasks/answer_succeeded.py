@@ -7,27 +7,27 @@ from typing import Any
 
 from quorumshift.domain.deployment.progress import UNSENT
 from quorumshift.domain.handover.steps import RETURNED, HandoverInput
-from quorumshift.usecases.hooks import HookInvocation, log
-from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
+from quorumshift.usecases.hooks import HookInvocation, record_result
+from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.answer``: ``{"answered", "reason"}``.
+    """Pass the last lifecycle hook if blue may stop, and return whether it passed for ``$.answer``.
 
     The hook passes only if a fresh observation shows that stopping every blue task keeps the
     quorum. Otherwise it gets no result yet, and the handover continues. A pass cannot be withdrawn,
     so nothing slow may come between the observation and the result.
     """
-    asked, handover = HandoverInput.read(event), wiring().handover
-    last = handover.final_check(asked.deployment)
-    found, invocation = last.found, HookInvocation(asked.deployment, asked.hook)
-    if found.passed and asked.hook == RETURNED:  # ECS gets it when this execution ends
-        unsent = replace(found, evidence={**found.evidence, UNSENT: True})
-        log(invocation.deployment, unsent, evidence, patience(None))
-        found = handover.refreshed(last, asked.deployment).found
-    elif found.passed:
-        if asked.hook:
-            hook_answers().answer(asked.deployment, asked.hook, True)
-        log(invocation.deployment, found, evidence, patience(None))
-    return {"answered": found.passed, "reason": found.reason}
+    handover_input, handover = HandoverInput.read(event), wiring().handover
+    check = handover.final_check(handover_input.deployment)
+    result, invocation = check.found, HookInvocation(handover_input.deployment, handover_input.hook)
+    if result.passed and handover_input.hook == RETURNED:  # ECS gets it when this execution ends
+        unsent = replace(result, evidence={**result.evidence, UNSENT: True})
+        record_result(invocation.deployment, unsent, evidence, retry_budget(None))
+        result = handover.recheck_if_stale(check, handover_input.deployment).found
+    elif result.passed:
+        if handover_input.hook:
+            hook_answers().answer(handover_input.deployment, handover_input.hook, True)
+        record_result(invocation.deployment, result, evidence, retry_budget(None))
+    return {"answered": result.passed, "reason": result.reason}

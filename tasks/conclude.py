@@ -12,8 +12,8 @@ from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult
 from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.logs import logger
-from quorumshift.usecases.hooks import HookInvocation, answer
-from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
+from quorumshift.usecases.hooks import HookInvocation, send_result
+from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 
 @answers_ping
@@ -44,9 +44,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         seen = {"goal": plan.goal, "plan": plan.reason or None}
         because = plan.turned.startswith(WAS_STOPPED)
         check = HookResult(HANDOVER_STAGE, False, f"{reason} ({where})", seen, consequence=because)
-        answer(invocation, check, hook_answers(), evidence, patience(None))
+        send_result(invocation, check, hook_answers(), evidence, retry_budget(None))
     if not invocation.deployment:
-        _between(state, done, reason)
+        _finish_reconciliation(state, done, reason)
     elif done and (state.observation.stopped or not invocation.execution):
         left = wiring().finalizer.give_back_locks(invocation.deployment)
         logger.info(left or "Released the locks")
@@ -58,9 +58,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     }
 
 
-def _between(state: HandoverState, done: bool, reason: str) -> None:
+def _finish_reconciliation(state: HandoverState, done: bool, reason: str) -> None:
+    """End a handover outside a deployment: release unneeded locks if it's done, or send an
+    alert."""
     if done:
         wiring().finalizer.give_back_locks(None)
         return
-    look = state.optional(ClusterState, "observation")
-    wiring().alerter.report_unreconciled(look.cluster if look else None, reason)
+    observation = state.optional(ClusterState, "observation")
+    wiring().alerter.report_unreconciled(observation.cluster if observation else None, reason)

@@ -12,14 +12,16 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.deployment``: ``{"id", "adopted", "scalingSuspended"}``.
+    """Start the blue/green deployment, suspend auto scaling, and return the ID for
+    ``$.deployment``. If an earlier attempt already started the deployment, adopt that one.
 
     Raises ``DeploymentActive``, ``DeploymentRefused``, ``StoppedForAnother`` and ``Transient``.
     Scaling is suspended after the start, so that a refused start leaves nothing behind.
     """
-    w, state = wiring(), DeployState.read(event)
+    app = wiring()
+    state = DeployState.read(event)
     request, execution = state.request, state.execution
-    w.preflight.wait_until_votes_rest(
+    app.preflight.wait_for_handovers(
         execution.id, execution.start_time, supersedes=state.supersedes_handover
     )
     revision = state.revision
@@ -33,8 +35,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         ignored_alarms=state.ignored_alarms,
         allows_degraded=state.allows_degraded,
     )
-    w.ownership.begin_creation(state)
-    started = w.starter.start(
+    app.ownership.begin_creation(state)
+    started = app.starter.start(
         revision.new,
         request.deployment_config,
         request.description,
@@ -42,6 +44,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         execution.start_time,
         ignore_alarms=request.ignore_alarms,
     )
-    suspended = w.scaling.suspend(started.id)
-    w.ownership.end_creation(state)
+    suspended = app.scaling.suspend(started.id)
+    app.ownership.end_creation(state)
     return {**to_json(started), "scalingSuspended": suspended}

@@ -12,45 +12,47 @@ from quorumshift.domain.messages.notice import kept
 from quorumshift.domain.recovery.gaps import METRIC, Gap, cannot_observe
 from quorumshift.logs import emit_metrics, logger
 from quorumshift.usecases.periodic import PeriodicResult
-from tasks.wiring import answers_ping, patience, wiring
+from tasks.wiring import answers_ping, retry_budget, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """The schedule's event → ``{"deeds", "failed", "news", "gaps"}``. What fails is tried again at
-    the next call."""
+    """Run the periodic reconciler, and return its ``PeriodicResult``. The next run retries any
+    failure."""
     return run_and_report(lambda: wiring().periodic_reconciler.run(), context)
 
 
 def run_and_report(
     reconcile: Callable[[], PeriodicResult],
     context: object,
-    gap_of: Callable[[Exception], Gap] = lambda error: cannot_observe(str(error)),
+    describe_error: Callable[[Exception], Gap] = lambda error: cannot_observe(str(error)),
 ) -> dict[str, Any]:
-    """Run ``reconcile``, and notify the operator of what it found. ``gap_of``: words its failure.
+    """Run ``reconcile`` with retries, then log its result and notify the operator.
 
-    Prints the number of gaps as a metric: CloudWatch reads it from the log.
+    This also emits the number of gaps in the quorum's protection as a metric. If ``reconcile``
+    fails, ``describe_error`` turns the error into such a gap.
     """
-    w = wiring()
+    app = wiring()
     try:
-        found = patience(context).call(reconcile)
+        result = retry_budget(context).call(reconcile)
     except MissingResource:  # a new stack may create its service after the first call
         raise
     except Exception as error:
-        _count(1)
-        w.alerter.report_gaps([gap_of(error)], w.clock.now())
+        _emit_gap_count(1)
+        app.alerter.report_gaps([describe_error(error)], app.clock.now())
         raise
-    _count(len(found.gaps))
-    if found.messages:
-        notification = kept(w.messages.service, found.messages)
-        w.notifier.notify(notification)
-    for action in found.actions:
+    _emit_gap_count(len(result.gaps))
+    if result.messages:
+        notification = kept(app.messages.service, result.messages)
+        app.notifier.notify(notification)
+    for action in result.actions:
         logger.info(action)
-    for failure in found.failed:
+    for failure in result.failed:
         logger.warning(failure)
-    return dict(to_json(found))
+    return dict(to_json(result))
 
 
-def _count(gaps: int) -> None:
-    w = wiring()
-    emit_metrics(embedded(w.settings.store, w.clock.now(), {METRIC: gaps}))
+def _emit_gap_count(gaps: int) -> None:
+    """Log the number of gaps in the quorum's protection as a CloudWatch metric."""
+    app = wiring()
+    emit_metrics(embedded(app.settings.store, app.clock.now(), {METRIC: gaps}))

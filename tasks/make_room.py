@@ -13,9 +13,13 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.room``: a ``Preemption``. Raises ``DeploymentActive`` and ``RollbackFailed``."""
-    w, state = wiring(), DeployState.read(event)
-    last, request = state.optional(Preemption, "room"), state.request
-    why = make_room(state.execution.name, request.initiator, request.what())
-    preemptor = Preemptor(w.monitor, w.deployments, state.allows_degraded)
-    return dict(to_json(preemptor.look(last, state.timing.poll_seconds, why)))
+    """Stop the deployment that this one replaces, and return whether it has ended for ``$.room``.
+
+    Raises ``DeploymentActive`` and ``RollbackFailed``.
+    """
+    app = wiring()
+    state = DeployState.read(event)
+    previous, request = state.optional(Preemption, "room"), state.request
+    stop_record = make_room(state.execution.name, request.initiator, request.what())
+    preemptor = Preemptor(app.monitor, app.deployments, state.allows_degraded)
+    return dict(to_json(preemptor.poll(previous, state.timing.poll_seconds, stop_record)))

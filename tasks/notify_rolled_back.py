@@ -11,7 +11,7 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.notification``: ``{"subject"}``."""
+    """Send the rollback notification stored in ``$.outcome``, and return its subject."""
     outcome = event["outcome"]
     wiring().notifier.notify(stored_notification(outcome))
     return {"subject": outcome["subject"]}

@@ -10,8 +10,8 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.notification``: ``{"subject"}``."""
-    w = wiring()
-    notification = w.messages.rolling_back(DeployState.read(event), w.policy)
-    w.notifier.notify(notification)
+    """Notify the operator that a rollback is starting, and return the notification's subject."""
+    app = wiring()
+    notification = app.messages.rolling_back(DeployState.read(event), app.policy)
+    app.notifier.notify(notification)
     return {"subject": notification.subject}

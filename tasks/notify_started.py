@@ -10,8 +10,9 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.notification``: ``{"subject"}``."""
-    w = wiring()
-    notification = w.messages.started(DeployState.read(event))
-    w.notifier.notify(notification)
+    """Notify the operator that the deployment has started, and return the notification's
+    subject."""
+    app = wiring()
+    notification = app.messages.started(DeployState.read(event))
+    app.notifier.notify(notification)
     return {"subject": notification.subject}

@@ -17,24 +17,29 @@ from tasks.wiring import answers_ping, evidence, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.observation``: ``{"cluster", "stopped", "busy"}``. ``quorumshift plan`` calls it
-    without ``deploymentId``, and so does a handover between deployments. Then blue is what
-    serves."""
+    """Observe the cluster's nodes, votes and locks, and return them for ``$.observation``.
+
+    Without a ``deploymentId``, the serving tasks count as blue. The CLI also invokes this function,
+    and can ask it to compare the nodes' data or just to return its settings.
+    """
     if event.get(VARIABLES):  # none of them is a secret
         return {VARIABLES: wiring().settings.environment()}
-    w, asked = wiring(), HandoverInput.read(event)
-    look = w.handover.observe(asked.deployment or None)
-    if asked.deployment and w.engine.hooks:
-        look = inherit_override(look, asked.deployment, evidence())
-    if asked.goal is None:  # a command calls, perhaps of another release
+    app = wiring()
+    handover_input = HandoverInput.read(event)
+    state = app.handover.observe(handover_input.deployment or None)
+    if handover_input.deployment and app.engine.hooks:
+        state = inherit_override(state, handover_input.deployment, evidence())
+    if handover_input.goal is None:  # a command calls, perhaps of another release
         from quorumshift.domain.request.request import KEYS
 
-        look = replace(look, release=StackRelease(VERSION, KEYS))
-    if asked.deployment and asked.goal is None and w.engine.hooks:  # status, doctor
-        deployment = w.deployments.brief(asked.deployment)
-        if needs_hooks(deployment, look.cluster) and not evidence().read(deployment.id):
-            look = replace(look, unguarded=deployment.id)
+        state = replace(state, release=StackRelease(VERSION, KEYS))
+    if (
+        handover_input.deployment and handover_input.goal is None and app.engine.hooks
+    ):  # status, doctor
+        deployment = app.deployments.brief(handover_input.deployment)
+        if needs_hooks(deployment, state.cluster) and not evidence().read(deployment.id):
+            state = replace(state, unguarded=deployment.id)
     # For `verify`. To compare ZooKeeper's copies takes transactions, which no observer may send.
-    if event.get(COMPARE) and not w.settings.observe_only:
-        look = replace(look, copies=w.observer.compare(look.cluster))
-    return dict(to_json(look))
+    if event.get(COMPARE) and not app.settings.observe_only:
+        state = replace(state, copies=app.observer.compare(state.cluster))
+    return dict(to_json(state))

@@ -16,44 +16,46 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.plan``: an ``Iteration``, whose ``decision`` and ``goal`` say what is next. If the last
-    step got no response, ``$.act`` holds the error that a Catch put there. The poll shows whether
-    the step was done."""
+    """Plan the next handover step from the latest observation, and return it for ``$.plan``.
+
+    If the previous step got no response, ``$.act`` holds an error instead of a result. The
+    observation then shows whether that step took effect.
+    """
     # The planner takes most of the time that this function needs to load.
     from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.handover.iteration import next_iteration
     from quorumshift.domain.handover.memory import Iteration, StepResult
 
-    w = wiring()
-    asked, state = HandoverInput.read(event), HandoverState.read(event)
+    app = wiring()
+    handover_input, state = HandoverInput.read(event), HandoverState.read(event)
     observation = state.section(ClusterState, "observation")
-    last = state.optional(Iteration, "plan")
+    previous = state.optional(Iteration, "plan")
     veto = ""
-    if last is None and asked.colour is Colour.GREEN and not observation.stopped:
+    if previous is None and handover_input.colour is Colour.GREEN and not observation.stopped:
         # The hook checked this too, but `quorumshift approve` may start the handover much later.
-        veto = w.find_unshifted_traffic(asked.deployment)
+        veto = app.find_unshifted_traffic(handover_input.deployment)
     planned = next_iteration(
         observation,
-        asked.colour,
-        last,
+        handover_input.colour,
+        previous,
         state.optional(StepResult, "act") if state.act.error is None else None,
-        w.dialect,
-        w.policy,
-        between_deployments=not asked.deployment,
-        rolling_back=bool(asked.deployment) and not asked.hook,
+        app.dialect,
+        app.policy,
+        between_deployments=not handover_input.deployment,
+        rolling_back=bool(handover_input.deployment) and not handover_input.hook,
         veto=veto,
     )
     if planned.notify:
-        _notify(asked.deployment, planned.reason)
+        _notify_still_waiting(handover_input.deployment, planned.reason)
     return dict(to_json(planned))
 
 
-def _notify(deployment: str, reason: str) -> None:
-    """Notify the operator once. If that fails, the handover continues: its end is reported
+def _notify_still_waiting(deployment: str, reason: str) -> None:
+    """Tell the operator why the handover is waiting. Ignore a failure, since its end is reported
     anyway."""
     from quorumshift.domain.messages.notice import still_waiting
 
-    w = wiring()
-    notification = still_waiting(w.settings.service, deployment, reason)
+    app = wiring()
+    notification = still_waiting(app.settings.service, deployment, reason)
     with contextlib.suppress(QuorumshiftError):
-        w.notifier.notify(notification)
+        app.notifier.notify(notification)

@@ -11,17 +11,19 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.build``: ``{"id", "status", "phase", "log", "image", "waited"}``, status ``running``
-    or ``succeeded``. Raises ``BuildFailed`` with phase, reason and log, and
-    ``StoppedForAnother``, after which ``NotifyFailed`` stops the build."""
+    """Poll the image build, and return its status (``running`` or ``succeeded``) for ``$.build``.
+
+    Raises ``BuildFailed`` with the phase, reason and log. Raises ``StoppedForAnother`` if this
+    execution was replaced, and ``NotifyFailed`` then stops the build.
+    """
     state = DeployState.read(event)
     wiring().ownership.check_during_build(state)
     build = wiring().builds.describe(state.build.id)
     waited = state.build.waited + state.timing.build_poll_seconds
-    built = judge(build, state.commit, waited, state.timing.build_deadline_seconds)
+    is_built = judge(build, state.commit, waited, state.timing.build_deadline_seconds)
     return {
         "id": build.id,
-        "status": "succeeded" if built else "running",
+        "status": "succeeded" if is_built else "running",
         "phase": build.phase,
         "log": build.log,
         "image": build.image,

@@ -19,20 +19,26 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.observation``: a ``DeploymentObservation``; ``meaning.decision`` says what is next.
+    """Poll the deployment, and return the observation and the next decision for ``$.observation``.
 
-    Prints the dashboard's metrics, which CloudWatch extracts from the log.
+    This also logs the dashboard's metrics and, with ``allowDegraded``, replaces crashed blue
+    voters.
     """
-    w, state = wiring(), DeployState.read(event)
+    app = wiring()
+    state = DeployState.read(event)
     previous = state.optional(DeploymentObservation, "observation")
-    degraded = state.allows_degraded
-    seen = replace(w.monitor, allows_degraded=degraded).look(
+    allows_degraded = state.allows_degraded
+    observation = replace(app.monitor, allows_degraded=allows_degraded).poll(
         state.deployment.id, previous, PollIntervals.of(state), state.missed.count
     )
-    if seen.unseen:
-        logger.warning("Could not poll the deployment: %s", seen.unseen)
+    if observation.unseen:
+        logger.warning("Could not poll the deployment: %s", observation.unseen)
     else:
-        emit_metrics(poll_metrics(w.settings.service, seen, previous))
-        if degraded and seen.meaning and seen.meaning.decision is DeploymentDecision.WAIT:
-            w.blue_repair.run(state.deployment.id)
-    return dict(to_json(seen))
+        emit_metrics(poll_metrics(app.settings.service, observation, previous))
+        if (
+            allows_degraded
+            and observation.meaning
+            and observation.meaning.decision is DeploymentDecision.WAIT
+        ):
+            app.blue_repair.run(state.deployment.id)
+    return dict(to_json(observation))

@@ -13,10 +13,16 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.rollback``: a ``RollbackStatus``. Raises ``RollbackFailed`` and ``CannotRollBack``."""
-    w, state = wiring(), DeployState.read(event)
-    intervals, last = PollIntervals.of(state), state.optional(RollbackStatus, "rollback")
-    if last is None:  # no wait precedes the first poll
+    """Poll the rollback, and return its status for ``$.rollback``.
+
+    Raises ``RollbackFailed`` and ``CannotRollBack``.
+    """
+    app = wiring()
+    state = DeployState.read(event)
+    intervals, previous = PollIntervals.of(state), state.optional(RollbackStatus, "rollback")
+    if previous is None:  # no wait precedes the first poll
         intervals = replace(intervals, saved=intervals.poll_seconds)
     missed = state.missed_of_rollback.count
-    return dict(to_json(w.monitor.look_at_rollback(state.deployment.id, last, intervals, missed)))
+    return dict(
+        to_json(app.monitor.poll_rollback(state.deployment.id, previous, intervals, missed))
+    )

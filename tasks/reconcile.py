@@ -1,4 +1,4 @@
-"""Between deployments: a task has started or stopped, so votes may have to move."""
+"""The ``Reconcile`` function: keeps the voters in sync with the tasks between deployments."""
 
 from __future__ import annotations
 
@@ -8,25 +8,24 @@ from quorumshift.domain.maintenance.notices import HEALTH
 from quorumshift.domain.messages.notice import unreconciled
 from quorumshift.logs import logger
 from quorumshift.usecases.reconciling import Reconciler
-from tasks.wiring import answers_ping, patience, wiring
+from tasks.wiring import answers_ping, retry_budget, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Takes two events of EventBridge: ``ECS Task State Change`` of the service's tasks, and ``Step
-    Functions Execution Status Change`` of executions that may have left votes behind. It also
-    stores the notices of AWS Health.
+    """Start a handover if the voters no longer match the tasks, and return its name and the reason.
 
-    → ``{"started", "reason"}``: the name of the handover's execution if one was started, and why.
+    EventBridge invokes this when a task changes state or an execution ends. It also sends AWS
+    Health notices, which are only stored.
     """
-    w = wiring()
+    app = wiring()
     if event.get("source") == HEALTH:  # the periodic reconciler acts on it
-        patience(context).call(lambda: w.maintainer.remember(event))
+        retry_budget(context).call(lambda: app.maintainer.remember(event))
         return {"started": "", "reason": "Received an AWS Health event."}
-    reconciling = Reconciler(w.handover, w.handovers, w.dialect, w.policy, w.bootstrapper)
-    found = patience(context).call(reconciling.reconcile)
-    if found.alarming:
-        notification = unreconciled(w.settings.service, found.reason)
-        w.notifier.notify(notification)
-    logger.info(found.reason)
-    return {"started": found.started, "reason": found.reason}
+    reconciler = Reconciler(app.handover, app.handovers, app.dialect, app.policy, app.bootstrapper)
+    result = retry_budget(context).call(reconciler.reconcile)
+    if result.alarming:
+        notification = unreconciled(app.settings.service, result.reason)
+        app.notifier.notify(notification)
+    logger.info(result.reason)
+    return {"started": result.started, "reason": result.reason}

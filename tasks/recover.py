@@ -13,11 +13,18 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
-    """Takes ``{"way"}``, which the operator has agreed to (``RecoveryPlan.way``). Without it
-    nothing changes. ``snapshot`` may choose one. → a ``Recovered``."""
-    recovering = replace(wiring().recovery, chosen=str(event.get("snapshot", "")))
-    way = event.get("way")
-    seconds = context.get_remaining_time_in_millis() / 1000
-    found = recovering.recover(str(way), seconds) if way else Recovered(recovering.plan())
-    logger.info(found.next or found.plan.reason)
-    return dict(to_json(found))
+    """Plan the recovery of a lost quorum, or carry it out if the operator has agreed to the plan.
+
+    The event's ``way`` identifies the agreed plan, and nothing changes without it. Its ``snapshot``
+    optionally selects the snapshot to restore.
+    """
+    recovery = replace(wiring().recovery, chosen=str(event.get("snapshot", "")))
+    agreed_plan = event.get("way")
+    seconds_left = context.get_remaining_time_in_millis() / 1000
+    result = (
+        recovery.recover(str(agreed_plan), seconds_left)
+        if agreed_plan
+        else Recovered(recovery.plan())
+    )
+    logger.info(result.next or result.plan.reason)
+    return dict(to_json(result))

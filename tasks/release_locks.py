@@ -1,5 +1,5 @@
-"""Called by CloudFormation: checks a first installation, has the guard's table filled, and
-releases every vote lock when the guard's stack is deleted."""
+"""Handles the CloudFormation custom resources that verify an installation, migrate the guard's
+state, and release the locks when the guard's stack is deleted."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorumshift.adapters.aws import custom_resource
 from quorumshift.domain.data import table
 from quorumshift.domain.text import one_line
 from quorumshift.logs import logger
-from tasks.wiring import answers_ping, patience, wiring
+from tasks.wiring import answers_ping, retry_budget, wiring
 
 _OBSERVE_SECONDS = 70
 """Longer than ``Observe`` may run."""
@@ -21,23 +21,28 @@ _MIGRATE_SECONDS = 200
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """A custom resource's request → ``{"released"}``: the tasks that had a lock of ours. Whatever
-    happens, CloudFormation gets an answer, because without one it waits."""
-    released, failure, given = [], "", table(event, "ResourceProperties")
+    """Handle a custom resource's request, and return the tasks that were unlocked, if any.
+
+    The resource's properties select the operation. CloudFormation gets a response even after an
+    error, because it would otherwise keep waiting.
+    """
+    released, failure, properties = [], "", table(event, "ResourceProperties")
     try:
-        if "Observer" in given:
-            failure = _check(event, given)
-        elif "Migrator" in given:
-            failure = _migrate(event, given)
-        elif "Observes" in given:
-            failure = patience(context).call(lambda: _why_still_locked(event))
+        if "Observer" in properties:
+            failure = _verify_installation(event, properties)
+        elif "Migrator" in properties:
+            failure = _migrate_state(event, properties)
+        elif "Observes" in properties:
+            failure = retry_budget(context).call(lambda: _check_no_locks_remain(event))
         elif event["RequestType"] == "Delete":
-            released = patience(context).call(lambda: _release(event["StackId"]))
+            released = retry_budget(context).call(
+                lambda: _release_locks_if_deleting(event["StackId"])
+            )
     except Exception as error:  # noqa: BLE001 # it becomes the reason in the stack's events
         said = one_line(str(error))[:500]
         failure = (
             f"Could not verify the installation: {said}. Try again."
-            if given.keys() & {"Observer", "Migrator", "Observes"}
+            if properties.keys() & {"Observer", "Migrator", "Observes"}
             else f"Could not unlock the tasks: {said}. Try deleting the stack again. If you retain "
             "this resource instead, the locks expire after raft.lock_minutes."
         )
@@ -49,48 +54,69 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     return {"released": released}
 
 
-def _check(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
-    """An update never fails for the cluster's health, not even one that adds this resource."""
+def _verify_installation(event: Mapping[str, Any], properties: Mapping[str, Any]) -> str:
+    """Check that a new stack's ``Observe`` function can reach the cluster. Return the problem, if
+    any.
+
+    A stack update is never checked, even if it adds this resource, so an unhealthy cluster can't
+    fail it.
+    """
     from quorumshift.adapters.aws.installation import why_unreached
 
-    w = wiring()
+    app = wiring()
     if event["RequestType"] != "Create":
         return ""
-    if not custom_resource.is_being_created(w.client("cloudformation"), event["StackId"]):
+    if not custom_resource.is_being_created(app.client("cloudformation"), event["StackId"]):
         return ""
-    lambdas, nodes = w.client("lambda", _OBSERVE_SECONDS), given["Nodes"] == "running"
-    why = one_line(
-        why_unreached(lambdas, given["Observer"], w.clock, int(given["Seconds"]), nodes=nodes)
+    lambda_client, expects_nodes = (
+        app.client("lambda", _OBSERVE_SECONDS),
+        properties["Nodes"] == "running",
     )
-    return (
-        why
-        and f"{why}. Run `quorumshift doctor` to see how to fix this, then create the stack again."
+    problem = one_line(
+        why_unreached(
+            lambda_client,
+            properties["Observer"],
+            app.clock,
+            int(properties["Seconds"]),
+            nodes=expects_nodes,
+        )
+    )
+    return problem and (
+        f"{problem}. Run `quorumshift doctor` to see how to fix this, then create the stack again."
     )
 
 
-def _migrate(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
+def _migrate_state(event: Mapping[str, Any], properties: Mapping[str, Any]) -> str:
+    """When the resource is created, have the guard set up its state in DynamoDB. Return the
+    problem, if any."""
     from quorumshift.adapters.aws.installation import why_not_migrated
 
-    w = wiring()
+    app = wiring()
     if event["RequestType"] != "Create":
         return ""
-    lambdas = w.client("lambda", _MIGRATE_SECONDS)
-    first = custom_resource.is_being_created(w.client("cloudformation"), event["StackId"])
-    seconds = int(given["Seconds"])
-    why = one_line(why_not_migrated(lambdas, given["Migrator"], w.clock, seconds, first=first))
-    return why and f"{why}. After fixing this, install again."
+    lambda_client = app.client("lambda", _MIGRATE_SECONDS)
+    is_new_stack = custom_resource.is_being_created(app.client("cloudformation"), event["StackId"])
+    seconds = int(properties["Seconds"])
+    problem = one_line(
+        why_not_migrated(
+            lambda_client, properties["Migrator"], app.clock, seconds, first=is_new_stack
+        )
+    )
+    return problem and f"{problem}. After fixing this, install again."
 
 
-def _why_still_locked(event: Mapping[str, Any]) -> str:
-    """Fail the change to observing while a lock is left, which would hold each deployment up for
-    days. ``install`` has released them, but Terraform and the CDK have not. The rollback of a
-    change to guarding must not fail."""
-    w = wiring()
+def _check_no_locks_remain(event: Mapping[str, Any]) -> str:
+    """Return an error message if an update to observe-only mode would leave tasks locked.
+
+    Those locks would block deployments for days. ``install`` releases them first, but Terraform and
+    the CDK don't. A stack rollback is never rejected.
+    """
+    app = wiring()
     if event["RequestType"] != "Update":
         return ""
-    if custom_resource.is_rolling_back(w.client("cloudformation"), event["StackId"]):
+    if custom_resource.is_rolling_back(app.client("cloudformation"), event["StackId"]):
         return ""
-    if not any(w.protection.ending_within(name, math.inf) for name in w.settings.ecs_services):
+    if not any(app.protection.ending_within(name, math.inf) for name in app.settings.ecs_services):
         return ""
     return (
         "Some tasks are still locked, and the guard cannot unlock them in observe-only mode. Run "
@@ -98,11 +124,12 @@ def _why_still_locked(event: Mapping[str, Any]) -> str:
     )
 
 
-def _release(stack: str) -> list[str]:
+def _release_locks_if_deleting(stack: str) -> list[str]:
+    """If the whole stack is being deleted, release all our locks and return the unlocked tasks."""
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 
-    w = wiring()
-    if not custom_resource.is_being_deleted(w.client("cloudformation"), stack):
+    app = wiring()
+    if not custom_resource.is_being_deleted(app.client("cloudformation"), stack):
         return []
-    protection = EcsTaskProtection(w.client("ecs"), w.settings.cluster, w.clock)
-    return protection.release_all(w.settings.ecs_services)
+    protection = EcsTaskProtection(app.client("ecs"), app.settings.cluster, app.clock)
+    return protection.release_all(app.settings.ecs_services)

@@ -10,9 +10,10 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.preDeployResults``: each step's message, by name.
+    """Run the pre-deploy functions, and return each step's message by name for
+    ``$.preDeployResults``.
 
-    Raises ``PreDeployFailed``, ``DeploymentActive``, ``DeploymentRefused``,
-    ``StoppedForAnother`` and ``Transient``.
+    Raises ``PreDeployFailed``, ``DeploymentActive``, ``DeploymentRefused``, ``StoppedForAnother``
+    and ``Transient``.
     """
     return wiring().pre_deploy_steps.run(DeployState.read(event))

@@ -10,16 +10,18 @@ from typing import Any
 from quorumshift.domain.execution_state import DeployState
 from tasks.wiring import answers_ping, wiring
 
-TO_CLEAN_UP = 30
+CLEANUP_SECONDS = 30
 """Seconds reserved for aborting an upload that did not finish in time."""
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
-    """→ ``$.saved``: ``{"location", "bytes"}``. Raises ``SnapshotFailed`` and ``Transient``. A
-    retry overwrites the snapshot of the attempt before."""
+    """Save a snapshot of the cluster's data, and return its location and size for ``$.saved``.
+
+    A retry overwrites the earlier attempt's snapshot. Raises ``SnapshotFailed`` and ``Transient``.
+    """
     execution = DeployState.read(event).execution
-    seconds = context.get_remaining_time_in_millis() / 1000 - TO_CLEAN_UP
+    seconds = context.get_remaining_time_in_millis() / 1000 - CLEANUP_SECONDS
     name = f"{execution.start_time[:10]}/{execution.name}.db"
     location, size = wiring().snapshots.save(name, seconds, event.get("address", ""))
     return {"location": location, "bytes": size}

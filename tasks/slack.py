@@ -9,9 +9,11 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """The event of SNS → ``{"posted"}``: how many messages. If a message cannot be posted, this
-    raises: Lambda then tries twice more, and keeps the event in the queue of undelivered events."""
+    """Post each message in the SNS event to Slack, and return how many were posted.
+
+    If this raises, Lambda retries twice and then sends the event to the dead-letter queue.
+    """
     for record in event["Records"]:
-        said = record["Sns"]
-        wiring().slack.publish(said.get("Subject") or "", said["Message"])
+        message = record["Sns"]
+        wiring().slack.publish(message.get("Subject") or "", message["Message"])
     return {"posted": len(event["Records"])}

@@ -12,7 +12,10 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.build``: ``{"id", "waited"}``. Raises ``InvalidRequest`` and ``BuildFailed``."""
+    """Start building the requested commit's image, and return the build's ID for ``$.build``.
+
+    Raises ``InvalidRequest`` and ``BuildFailed``.
+    """
     state = DeployState.read(event)
     request = state.request
     if request.source is None:

@@ -12,12 +12,14 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.stop``: ``{"wasRunning", "progress"}``, with the progress after the stop, and
-    ``"unstoppable"`` if the engine has refused it, or ``"noRollback"`` if it started no rollback.
-    ``PollRollback`` brings green's votes back to blue. Raises ``CannotRollBack``."""
+    """Stop the deployment so that it rolls back, and return its resulting progress for ``$.stop``.
+
+    The result includes ``unstoppable`` if the engine refused, and ``noRollback`` if it started no
+    rollback. ``PollRollback`` then moves the votes back to blue. Raises ``CannotRollBack``.
+    """
     state = DeployState.read(event)
-    last = state.optional(DeploymentObservation, "observation")
-    was_running, deployment = wiring().monitor.stop(state.deployment.id, last)
+    last_poll = state.optional(DeploymentObservation, "observation")
+    was_running, deployment = wiring().monitor.stop(state.deployment.id, last_poll)
     refused = {"unstoppable": True} if deployment.unstoppable else {}
     result = {"wasRunning": was_running, "progress": deployment.progress.value, **refused}
     if confirm_no_rollback(deployment, wiring().deployments, wiring().clock):

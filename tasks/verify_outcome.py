@@ -11,16 +11,18 @@ from tasks.wiring import answers_ping, evidence, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.outcome``: an ``Outcome``, and ``{"checks", "cluster", "serving"}``.
+    """Verify that the cluster is healthy and the new revision serves all traffic, and return the
+    success report for ``$.outcome``.
 
     Releases the locks and resumes scaling. Raises ``ClusterUnsafe``, ``ClusterUnsettled`` and
     ``TrafficAstray``.
     """
-    w, state = wiring(), DeployState.read(event)
-    verified = w.finalizer.after_success(state.deployment.id)
+    app = wiring()
+    state = DeployState.read(event)
+    verified = app.finalizer.after_success(state.deployment.id)
     checks = evidence().read(state.deployment.id)
-    found = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
+    measurements = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
     if not verified.another:
-        found["serving"] = w.traffic_meter.require(state.revision.new)
-    state = DeployState.read({**event, "outcome": found})
-    return {**to_json(w.messages.deployed(state, verified.another)), **found}
+        measurements["serving"] = app.traffic_meter.require(state.revision.new)
+    state = DeployState.read({**event, "outcome": measurements})
+    return {**to_json(app.messages.deployed(state, verified.another)), **measurements}

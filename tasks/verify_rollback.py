@@ -12,18 +12,23 @@ from tasks.wiring import answers_ping, evidence, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.outcome``: an ``Outcome``, and ``{"checks", "cluster", "serving"}``.
+    """Verify that the cluster is healthy and the old revision serves all traffic again, and return
+    the rollback report for ``$.outcome``.
 
     Releases the locks and resumes scaling. Raises ``ClusterUnsafe``, ``ClusterUnsettled`` and
     ``TrafficAstray``.
     """
-    w, state = wiring(), DeployState.read(event)
-    verified = w.finalizer.after_rollback(state.deployment.id)
+    app = wiring()
+    state = DeployState.read(event)
+    verified = app.finalizer.after_rollback(state.deployment.id)
     checks = evidence().read(state.deployment.id)
-    found = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
+    measurements = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
     if not verified.another:
-        found["serving"] = w.traffic_meter.require(state.revision.old)
-        if is_degraded(verified.seen.observation, w.policy):
-            found["serving"] += ", but the cluster is still degraded"
-    state = DeployState.read({**event, "outcome": found})
-    return {**to_json(w.messages.rolled_back(state, w.policy, verified.another)), **found}
+        measurements["serving"] = app.traffic_meter.require(state.revision.old)
+        if is_degraded(verified.seen.observation, app.policy):
+            measurements["serving"] += ", but the cluster is still degraded"
+    state = DeployState.read({**event, "outcome": measurements})
+    return {
+        **to_json(app.messages.rolled_back(state, app.policy, verified.another)),
+        **measurements,
+    }

@@ -9,6 +9,9 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``{"woken"}``. The event is not read: the poll finds out what has changed. If this fails,
-    the poll runs at its usual time."""
+    """Wake the waiting execution so that it polls the deployment now.
+
+    The event is ignored, because the poll finds out what changed. If this fails, the poll runs at
+    its usual time.
+    """
     return {"woken": wiring().waits.wake()}

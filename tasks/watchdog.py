@@ -7,37 +7,41 @@ from typing import Any
 
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.execution_state import CaughtError
-from quorumshift.usecases.hooks import HookInvocation, answer
-from quorumshift.usecases.watchdog import EndedExecution, Watchdog, crashed_hook
-from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
+from quorumshift.usecases.hooks import HookInvocation, send_result
+from quorumshift.usecases.watchdog import EndedExecution, Watchdog, build_crash_result
+from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Take EventBridge's ``Step Functions Execution Status Change`` of one of our state machines,
-    or Lambda's record of a hook that crashed (its on-failure destination).
+    """Clean up after a hook that crashed or an execution that ended early.
 
-    If AWS does not respond, this retries for as long as the function may run.
+    The event is Lambda's on-failure record for the hook, or EventBridge's ``Step Functions
+    Execution Status Change``. If AWS doesn't respond, this retries for as long as the function may
+    run.
     """
     if "requestContext" in event:
-        return patience(context).call(lambda: _after_hook(event))
-    return patience(context).call(lambda: _after_execution(event["detail"]))
+        return retry_budget(context).call(lambda: _fail_crashed_hook(event))
+    return retry_budget(context).call(lambda: _clean_up_execution(event["detail"]))
 
 
-def _after_hook(record: dict[str, Any]) -> dict[str, Any]:
+def _fail_crashed_hook(record: dict[str, Any]) -> dict[str, Any]:
+    """Report a hook as failed, using Lambda's record of its crash, so that CodeDeploy stops
+    waiting."""
     invocation = HookInvocation.read(record.get("requestPayload"))
     request, response = record["requestContext"], record.get("responsePayload") or {}
-    result = crashed_hook(
+    result = build_crash_result(
         function=request["functionArn"].removesuffix(":$LATEST").rpartition(":")[2],
         error=response.get("errorType") or request.get("condition") or "Unknown",
         message=str(response.get("errorMessage") or ""),
         attempts=request.get("approximateInvokeCount"),
     )
-    _respond(invocation, result)
+    _send_hook_result(invocation, result)
     return {"answered": invocation.deployment, "reason": result.reason}
 
 
-def _after_execution(detail: dict[str, Any]) -> dict[str, Any]:
+def _clean_up_execution(detail: dict[str, Any]) -> dict[str, Any]:
+    """Parse the event for an ended handover or deploy execution, and run the matching cleanup."""
     ended = EndedExecution(
         arn=detail["executionArn"],
         status=detail["status"],
@@ -47,14 +51,20 @@ def _after_execution(detail: dict[str, Any]) -> dict[str, Any]:
         input=detail.get("input") or "",
         error=CaughtError(detail.get("error") or "Unknown", detail.get("cause") or ""),
     )
-    w = wiring()
+    app = wiring()
     watchdog = Watchdog(
-        w.settings, w.deployments, w.handovers, w.notifier, w.clock, w.engine.check_strategy
+        app.settings,
+        app.deployments,
+        app.handovers,
+        app.notifier,
+        app.clock,
+        app.engine.check_strategy,
     )
-    if detail["stateMachineArn"] == w.settings.handover:
-        return watchdog.after_handover(ended, _respond)
-    return watchdog.after_deploy(ended, w.finalizer, w.traffic_meter)
+    if detail["stateMachineArn"] == app.settings.handover:
+        return watchdog.after_handover(ended, _send_hook_result)
+    return watchdog.after_deploy(ended, app.finalizer, app.traffic_meter)
 
 
-def _respond(invocation: HookInvocation, result: HookResult) -> None:
-    answer(invocation, result, hook_answers(), evidence, patience(None))
+def _send_hook_result(invocation: HookInvocation, result: HookResult) -> None:
+    """Record a hook's result and send it to the engine, without retries."""
+    send_result(invocation, result, hook_answers(), evidence, retry_budget(None))

@@ -33,7 +33,9 @@ def answers_ping(handler: Handler) -> Handler:
     event to everything that it logs."""
 
     @functools.wraps(handler)
-    def answering(event: dict[str, Any], context: object) -> dict[str, Any]:
+    def wrapped_handler(event: dict[str, Any], context: object) -> dict[str, Any]:
+        """Return at once for a ping. Otherwise, run the handler and log any error with the event's
+        IDs."""
         if event == PING:
             return {}
         ids = invocation_ids(event)
@@ -47,11 +49,12 @@ def answers_ping(handler: Handler) -> Handler:
                 logger.error("%s: %s", type(error).__name__, error, extra={"fields": fields})
                 raise
 
-    return answering
+    return wrapped_handler
 
 
 @functools.cache
-def _session() -> Any:
+def _get_session() -> Any:
+    """Return the process's botocore session, importing botocore on first use."""
     import botocore.session
 
     return botocore.session.get_session()
@@ -59,25 +62,29 @@ def _session() -> Any:
 
 @functools.cache
 def client(name: str, read_seconds: int = 0) -> Client:
-    """The client of one AWS service; nothing is built before its first operation.
+    """Return the cached client for an AWS service. The real client is created on its first call.
 
-    ``read_seconds``: it makes one attempt, with this read timeout.
+    With ``read_seconds``, the client uses that read timeout and doesn't retry.
     """
     from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS, once
     from quorumshift.adapters.aws.client import Client
 
     limits = once(read_seconds) if read_seconds else FUNCTION_LIMITS
-    return Client(lambda: _session().create_client(name, config=limits.config()), limits)
+    return Client(lambda: _get_session().create_client(name, config=limits.config()), limits)
 
 
 @functools.cache
 def wiring() -> Wiring:
-    """This process's wiring. Raises ``InvalidConfiguration``."""
+    """Return the process's adapters and use cases, configured from the environment variables.
+
+    Raises ``InvalidConfiguration``.
+    """
     return Wiring(Settings.read(os.environ), client)
 
 
 def engine() -> Engine:
-    """The service's engine. Needs no other setting, so that a hook can fail without them."""
+    """Return the deployment engine. This reads no other setting, so that a hook can still report a
+    failure if the settings are invalid."""
     return registry.engine(os.environ.get(f"{PREFIX}ENGINE") or next(iter(registry.ENGINES)))
 
 
@@ -87,13 +94,17 @@ def hook_answers() -> HookAnswers:
 
 
 def evidence() -> Evidence:
-    """The log of the hooks' results. Needs the service's name and no other setting."""
+    """Return the evidence log, which stores the hooks' results. It needs only the service's
+    name."""
     name = os.environ.get(f"{PREFIX}GUARD") or os.environ.get(f"{PREFIX}SERVICE", "unknown")
     return evidence_of(client, name)
 
 
-def patience(context: object) -> RetryBudget:
-    """This invocation's retry budget for AWS calls. Needs no settings."""
+def retry_budget(context: object) -> RetryBudget:
+    """Return a budget for retrying AWS calls until shortly before this Lambda invocation times out.
+
+    If ``context`` is ``None``, the budget allows a single attempt.
+    """
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.usecases.retries import RetryBudget
 

@@ -27,22 +27,22 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m workflows", description=__doc__)
     parser.add_argument("--check", action="store_true", help="compare instead of writing")
     check = parser.parse_args(arguments).check
-    differ = []
-    for name, make in (VARIANTS | MACHINES).items():
+    outdated = []
+    for name, build_definition in (VARIANTS | MACHINES).items():
         file = GOLDEN / f"{name}.asl.json"
-        text = render(make())
+        text = render(build_definition())
         if not check:
             file.parent.mkdir(exist_ok=True)
             file.write_text(text, encoding="utf-8")
         elif not file.exists() or file.read_text(encoding="utf-8") != text:
-            differ.append(file.name)
-    if differ:
+            outdated.append(file.name)
+    if outdated:
         print(
-            f"Out of date with workflows/*.py: {', '.join(differ)}. Run `make golden` and review "
+            f"Out of date with workflows/*.py: {', '.join(outdated)}. Run `make golden` and review "
             "the diff before you commit",
             file=sys.stderr,
         )
-    return 1 if differ else 0
+    return 1 if outdated else 0
 
 
 if __name__ == "__main__":

@@ -51,19 +51,23 @@ SETTLE_SECONDS = 900
 
 
 def deploy() -> dict[str, Any]:
-    """The definition in Amazon States Language, with ``${State}`` for each function's ARN."""
-    machine = sdk.Machine(*states_before(), *_states_of_deployment(), *states_of_end())
-    prepare(machine, after_validation="ClaimService", after_snapshot="PreDeployOrNot")
-    _claim_service(machine)
-    _run_pre_deploy_steps(machine)
-    _follow_deployment(machine)
-    _follow_rollback(machine)
+    """Build the blue/green state machine in Amazon States Language, with a ``${State}`` placeholder
+    for each function's ARN."""
+    machine = sdk.Machine(
+        *build_preparation_states(), *_build_blue_green_states(), *build_final_states()
+    )
+    connect_preparation(machine, after_validation="ClaimService", after_snapshot="PreDeployOrNot")
+    _connect_claim(machine)
+    _connect_pre_deploy_steps(machine)
+    _connect_deployment_loop(machine)
+    _connect_rollback_loop(machine)
     _catch_failures(machine)
     return machine.definition(_COMMENT, "Receive", TIMEOUT_SECONDS)
 
 
-def states_before() -> tuple[Any, ...]:
-    """The states until a deployment exists, which every engine has."""
+def build_preparation_states() -> tuple[Any, ...]:
+    """Build the states from receiving the request to creating the deployment. Every engine uses
+    them."""
     execution = {
         "id.$": "$$.Execution.Id",
         "name.$": "$$.Execution.Name",
@@ -90,7 +94,9 @@ def states_before() -> tuple[Any, ...]:
     )
 
 
-def _states_of_deployment() -> tuple[Any, ...]:
+def _build_blue_green_states() -> tuple[Any, ...]:
+    """Build the states that claim the service, run pre-deploy steps, and poll the deployment and
+    its rollback."""
     return (
         sdk.task("ClaimService", "$.claim", seconds=POLL_SECONDS),
         sdk.choice("AreOtherStepsRunning"),
@@ -123,8 +129,8 @@ def _states_of_deployment() -> tuple[Any, ...]:
     )
 
 
-def states_of_end() -> tuple[Any, ...]:
-    """The last states, which every engine has."""
+def build_final_states() -> tuple[Any, ...]:
+    """Build the states that verify and report the outcome. Every engine uses them."""
     return (
         sdk.verification("VerifyOutcome", "$.outcome", seconds=SETTLE_SECONDS),
         sdk.task("NotifySucceeded", "$.notification"),
@@ -139,12 +145,16 @@ def states_of_end() -> tuple[Any, ...]:
     )
 
 
-def prepare(
+def connect_preparation(
     machine: sdk.Machine,
     after_validation: str = "ReplaceOrNot",
     after_snapshot: str = "CreateDeployment",
 ) -> None:
-    """Connect :func:`states_before`, up to ``NotifyStarted``."""
+    """Add the transitions from ``Receive`` to ``NotifyStarted``, and their error handlers.
+
+    ``after_validation`` and ``after_snapshot`` let a workflow insert its own states at those
+    points.
+    """
     machine.chain("Receive", "ValidateRequest", after_validation)
     machine.when("ReplaceOrNot", "$.request.whenBusy", "replace", "MakeRoom")
     machine.otherwise("ReplaceOrNot", "BuildOrNot")
@@ -166,11 +176,13 @@ def prepare(
     machine.otherwise("SkipOrFail", "NotifyFailed")
     machine.catch_busy(("VerifyRaft", "CreateDeployment"), "SkipOrFail")
     machine.catch(("ValidateRequest", "MakeRoom", "StartBuild", "PollBuild"), "NotifyFailed")
-    before = ("RegisterTaskDefinition", "VerifyRaft", "SaveSnapshot", "CreateDeployment")
-    machine.catch(before, "NotifyFailed")
+    preparing = ("RegisterTaskDefinition", "VerifyRaft", "SaveSnapshot", "CreateDeployment")
+    machine.catch(preparing, "NotifyFailed")
 
 
-def _claim_service(machine: sdk.Machine) -> None:
+def _connect_claim(machine: sdk.Machine) -> None:
+    """Connect the states that claim the service and wait for another execution's pre-deploy
+    steps."""
     machine.chain("ClaimService", "AreOtherStepsRunning")
     machine.when("AreOtherStepsRunning", "$.claim.waitsFor", "", "ReplaceOrNot")
     machine.otherwise("AreOtherStepsRunning", "WaitForOtherSteps")
@@ -179,8 +191,9 @@ def _claim_service(machine: sdk.Machine) -> None:
     machine.catch(("ClaimService", "PollOtherSteps"), "NotifyFailed")
 
 
-def _run_pre_deploy_steps(machine: sdk.Machine) -> None:
-    """Alternate between function steps and command steps until all have passed."""
+def _connect_pre_deploy_steps(machine: sdk.Machine) -> None:
+    """Connect the loop that alternates between function steps and command steps until all have
+    passed."""
     machine.when_present("PreDeployOrNot", "$.preDeploy", "RunPreDeploy")
     machine.otherwise("PreDeployOrNot", "CreateDeployment")
     machine.chain("RunPreDeploy", "CommandStepOrNot")
@@ -195,7 +208,8 @@ def _run_pre_deploy_steps(machine: sdk.Machine) -> None:
     machine.catch(("RunPreDeploy", "RunCommandStep", "PollCommandStep"), "NotifyFailed")
 
 
-def _follow_deployment(machine: sdk.Machine) -> None:
+def _connect_deployment_loop(machine: sdk.Machine) -> None:
+    """Connect the loop that polls the deployment until it succeeds or has to be stopped."""
     machine.chain("NotifyStarted", "WaitForDeployment")
     machine.wait_before("PollDeployment", "WaitForDeployment", "PauseForDeployment")
     machine.chain("PollDeployment", "HowIsItGoing")
@@ -209,7 +223,8 @@ def _follow_deployment(machine: sdk.Machine) -> None:
     machine.chain("VerifyOutcome", "NotifySucceeded", "Deployed")
 
 
-def _follow_rollback(machine: sdk.Machine) -> None:
+def _connect_rollback_loop(machine: sdk.Machine) -> None:
+    """Connect the states that stop the deployment, poll its rollback and report the result."""
     machine.chain("StopDeployment", "DidItSucceed")
     machine.when("DidItSucceed", "$.stop.progress", "succeeded", "VerifyOutcome")
     machine.otherwise("DidItSucceed", "NotifyRollingBack")
@@ -220,20 +235,24 @@ def _follow_rollback(machine: sdk.Machine) -> None:
     machine.when("IsItUndone", "$.rollback.decision", "succeeded", "VerifyOutcome")
     machine.otherwise("IsItUndone", "WaitForRollback")
     machine.chain("CountFailedRollbackPoll", "PollRollbackAgain")
-    missed, most = "$.missedOfRollback.looks", "$.missedOfRollback.most"
-    machine.when_less("PollRollbackAgain", missed, most, "PauseForRollback")
+    missed, limit = "$.missedOfRollback.looks", "$.missedOfRollback.most"
+    machine.when_less("PollRollbackAgain", missed, limit, "PauseForRollback")
     machine.otherwise("PollRollbackAgain", "GiveUpRollback")
     machine.chain("GiveUpRollback", "NotifyFailed", "Failed")
     machine.chain("VerifyRollback", "NotifyRolledBack", "RolledBack")
 
 
 def _catch_failures(machine: sdk.Machine) -> None:
-    """Add the error handlers. A loop waits out a transient error."""
+    """Add the error handlers for the states that follow ``CreateDeployment``.
+
+    A poll is repeated after a transient error, and a failed notification doesn't change the
+    outcome.
+    """
     machine.catch_transient("PollDeployment", "CountFailedPoll", "$.unseen")
     machine.catch_transient("PollRollback", "CountFailedRollbackPoll", "$.unseen")
     machine.catch(("PollDeployment",), "StopDeployment")
-    after = ("VerifyOutcome", "StopDeployment", "PollRollback", "VerifyRollback")
-    machine.catch(after, "NotifyFailed")
+    finishing = ("VerifyOutcome", "StopDeployment", "PollRollback", "VerifyRollback")
+    machine.catch(finishing, "NotifyFailed")
     machine.catch_quietly("NotifyStarted", "WaitForDeployment")
     machine.catch_quietly("NotifySucceeded", "Deployed")
     machine.catch_quietly("NotifyRollingBack", "PollRollback")

@@ -26,14 +26,18 @@ _COMMENT = (
     "you stop this execution directly, it is resumed once."
 )
 
-LOOK_SECONDS = 60
+OBSERVE_SECONDS = 60
 ACT_SECONDS = 300
 """The timeout of a step: a membership change waits until the other members are connected."""
 
 
 def handover() -> dict[str, Any]:
-    """The definition in Amazon States Language, with ``${State}`` for each function's ARN."""
-    machine = sdk.Machine(*_states())
+    """Build the state machine that moves the votes in an observe, plan and act loop.
+
+    The result is in Amazon States Language, with a ``${State}`` placeholder for each function's
+    ARN.
+    """
+    machine = sdk.Machine(*_build_states())
     machine.chain("Observe", "Plan", "WhatNext")
     machine.when("WhatNext", "$.plan.decision", "step", "Act")
     machine.when("WhatNext", "$.plan.decision", "wait", "Settle")
@@ -56,18 +60,19 @@ def handover() -> dict[str, Any]:
     return machine.definition(_COMMENT, "Observe", TIMEOUT_SECONDS)
 
 
-def _states() -> tuple[Any, ...]:
-    often = sdk.OFTEN_FOR_AN_HOUR
+def _build_states() -> tuple[Any, ...]:
+    """Build the handover's states, without their transitions."""
+    retry_policy = sdk.OFTEN_FOR_AN_HOUR
     return (
-        sdk.task("Observe", "$.observation", seconds=LOOK_SECONDS, policy=often),
-        sdk.task("Plan", "$.plan", policy=often),
+        sdk.task("Observe", "$.observation", seconds=OBSERVE_SECONDS, policy=retry_policy),
+        sdk.task("Plan", "$.plan", policy=retry_policy),
         sdk.choice("WhatNext"),
         sdk.poll("Act", "$.act", seconds=ACT_SECONDS),
         sdk.wait("Settle", "$.plan.settleSeconds"),
         sdk.choice("WhichGoal"),
-        sdk.task("AnswerSucceeded", "$.answer", seconds=LOOK_SECONDS, policy=often),
+        sdk.task("AnswerSucceeded", "$.answer", seconds=OBSERVE_SECONDS, policy=retry_policy),
         sdk.choice("MayBlueEnd"),
-        sdk.task("Conclude", "$.answer", seconds=LOOK_SECONDS, policy=often),
+        sdk.task("Conclude", "$.answer", seconds=OBSERVE_SECONDS, policy=retry_policy),
         sdk.choice("WasItAskedFor"),
         sdk.succeed("HandedOver"),
         sdk.succeed("VotesInPlace"),

@@ -1,5 +1,5 @@
-"""The state machines as they are deployed, read from the golden files. Whoever only reads them
-needs no SDK, whose import takes five seconds."""
+"""Reads the rendered state machines from the golden files, without the Step Functions SDK, which
+takes five seconds to import."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ VARIANTS = ("guard", "repair")
 
 
 def machine(name: str) -> dict[str, Any]:
-    """The definition of one of :data:`NAMES`, or of :data:`VARIANTS`, with ``${State}`` for each
-    function's ARN."""
+    """Load a rendered state machine, which has a ``${State}`` placeholder for each function's ARN.
+
+    ``name`` is one of :data:`NAMES` or :data:`VARIANTS`.
+    """
     return dict(json.loads((GOLDEN / f"{name}.asl.json").read_text(encoding="utf-8")))

@@ -28,7 +28,7 @@ _REPAIR_COMMENT = (
     "task stops, after scaling, and while a deployment is held. It starts automatically."
 )
 POLL_SECONDS = 300
-"""A poll also does the steps."""
+"""The timeout of a poll, which also performs the guard's actions."""
 REPAIR_SECONDS = 3 * 24 * 3600
 """The repair loop starts its successor long before that."""
 _PHASES = {
@@ -37,23 +37,28 @@ _PHASES = {
     "waitingForApproval": "WaitingForApproval",
     "frozen": "Frozen",
 }
-"""A value of ``Phase`` → its state."""
+"""Maps each value of ``Phase`` to its state."""
 
 
 def guard() -> dict[str, Any]:
-    """The definition in Amazon States Language, with ``${State}`` for each function's ARN."""
-    machine = sdk.Machine(*deploy.states_before(), *_states(), *deploy.states_of_end())
-    deploy.prepare(machine)
-    _follow_deployment(machine)
-    _follow_rollback(machine)
-    _end(machine)
+    """Build the rolling deployment's state machine in Amazon States Language, with a ``${State}``
+    placeholder for each function's ARN."""
+    machine = sdk.Machine(
+        *deploy.build_preparation_states(), *_build_rolling_states(), *deploy.build_final_states()
+    )
+    deploy.connect_preparation(machine)
+    _connect_deployment_loop(machine)
+    _connect_rollback_loop(machine)
+    _connect_outcomes(machine)
     definition = machine.definition(_COMMENT, "Receive", deploy.TIMEOUT_SECONDS)
     for name, comment in ROLLING_COMMENTS.items():
         definition["States"][name]["Comment"] = comment
     return definition
 
 
-def _states() -> tuple[Any, ...]:
+def _build_rolling_states() -> tuple[Any, ...]:
+    """Build the states that poll a rolling deployment and its rollback, without their
+    transitions."""
     return (
         sdk.notify("NotifyStarted"),
         *(sdk.poll(name, "$.observation", seconds=POLL_SECONDS) for name in _PHASES.values()),
@@ -79,7 +84,8 @@ def _states() -> tuple[Any, ...]:
     )
 
 
-def _follow_deployment(machine: sdk.Machine) -> None:
+def _connect_deployment_loop(machine: sdk.Machine) -> None:
+    """Connect the loop that polls the deployment, using a separate state for each phase."""
     machine.chain("NotifyStarted", "PollDeployment")
     machine.catch_quietly("NotifyStarted", "PollDeployment")
     machine.when_present("WhichPhase", "$.observation.triesSnapshot", "SaveSnapshotAgain")
@@ -102,7 +108,8 @@ def _follow_deployment(machine: sdk.Machine) -> None:
     machine.chain("PauseForDeployment", "PollDeployment")
 
 
-def _follow_rollback(machine: sdk.Machine) -> None:
+def _connect_rollback_loop(machine: sdk.Machine) -> None:
+    """Connect the states that stop the deployment and poll its rollback."""
     machine.chain("StopDeployment", "DidItSucceed")
     machine.when("DidItSucceed", "$.stop.progress", "succeeded", "VerifyOutcome")
     machine.otherwise("DidItSucceed", "NotifyRollingBack")
@@ -112,14 +119,16 @@ def _follow_rollback(machine: sdk.Machine) -> None:
     machine.otherwise("IsItUndone", "RollingBack")
     machine.catch_transient("RollingBack", "CountFailedRollbackPoll", "$.unseen")
     machine.chain("CountFailedRollbackPoll", "PollRollbackAgain")
-    missed, most = "$.missedOfRollback.looks", "$.missedOfRollback.most"
-    machine.when_less("PollRollbackAgain", missed, most, "PauseForRollback")
+    missed, limit = "$.missedOfRollback.looks", "$.missedOfRollback.most"
+    machine.when_less("PollRollbackAgain", missed, limit, "PauseForRollback")
     machine.otherwise("PollRollbackAgain", "GiveUpRollback")
     machine.chain("PauseForRollback", "RollingBack")
     machine.chain("GiveUpRollback", "NotifyFailed")
 
 
-def _end(machine: sdk.Machine) -> None:
+def _connect_outcomes(machine: sdk.Machine) -> None:
+    """Connect the states that end the execution as deployed, rolled back, superseded, held or
+    failed."""
     machine.chain("VerifyOutcome", "NotifySucceeded", "Deployed")
     machine.catch_quietly("NotifySucceeded", "Deployed")
     machine.chain("VerifyRollback", "NotifyRolledBack", "WasItSuperseded")
@@ -136,7 +145,8 @@ def _end(machine: sdk.Machine) -> None:
 
 
 def repair() -> dict[str, Any]:
-    """The definition of the repair loop. Its input does not matter."""
+    """Build the state machine that repeats ``Repair`` until it reports that it's done. The input is
+    ignored."""
     machine = sdk.Machine(
         sdk.begin("BeginRepair", {"execution": {"name.$": "$$.Execution.Name"}}),
         sdk.task("Repair", "$.repair", seconds=POLL_SECONDS, policy=sdk.OFTEN_FOR_AN_HOUR),

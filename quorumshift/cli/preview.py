@@ -174,7 +174,9 @@ def _of_request(service: Service, request: Request) -> tuple[Choice, tuple[Chang
     revisions = Revisions(definitions, service.images)
     choice = revisions.choose(request)
     if request.task_definition in (None, CURRENT) and not request.apply_settings:
-        choice = replace(choice, warnings=(*choice.warnings, *revisions.passed_over(choice.live)))
+        choice = replace(
+            choice, warnings=(*choice.warnings, *revisions.warn_of_newer_revision(choice.live))
+        )
     if request.source and choice.base == choice.live and not choice.sharing:
         return choice, None
     if request.source:
@@ -227,7 +229,10 @@ def _of_file(
     differ = changes(definitions.contents(live), shown)
     refusals = tuple(filter(None, [definitions.why_file_self_promoting(contents, file.path)]))
     revisions, serves = Revisions(definitions, images), definitions.serving_digest(live)
-    warnings = (*warn_of_unexpanded_variables(contents, file.path), *revisions.movable(contents))
+    warnings = (
+        *warn_of_unexpanded_variables(contents, file.path),
+        *revisions.warn_of_mutable_tags(contents),
+    )
     if request.source:
         return Choice(live, live, "", copy=True, refusals=refusals, warnings=warnings), differ
     if request.image:

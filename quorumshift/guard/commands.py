@@ -41,7 +41,7 @@ from quorumshift.usecases.stopping import (
     DeploymentStopper,
     StopEffect,
     StopResult,
-    too_late,
+    build_too_late_result,
 )
 
 if TYPE_CHECKING:
@@ -227,11 +227,11 @@ class RollingStopper(DeploymentStopper):
             )
             return StopResult(StopEffect.NOTHING, text, record.id)
         if record.mark.irreversible and not record.converted and self._has_no_old_voter(record):
-            return too_late(record.id)
+            return build_too_late_result(record.id)
         stop = Stopped(record.id)
         state = self.deployments.known(services)
         if not (why := self.deployments.outcome(state, stop, services).refusal):
-            self._record(record.id)
+            self._record_stop_request(record.id)
             deployments = self.deployments.asked_by(self.request.by)
             with deployments.executor.log.batch():
                 deployments.executor.execute(
@@ -255,7 +255,7 @@ class RollingStopper(DeploymentStopper):
             if self.deployments.find(id_for(execution.id)):
                 break
             if not notified:
-                self.tell(
+                self.show_progress(
                     "the execution has just started; waiting for its deployment so that it can be "
                     "stopped"
                 )
@@ -273,7 +273,7 @@ class RollingStopper(DeploymentStopper):
         ):
             return False
         with contextlib.suppress(ObservationFailed):  # then what ECS shows must do
-            cluster = self.look(record.id)
+            cluster = self.observe(record.id)
             old = any(node.colour is Colour.BLUE for node in cluster.voters)
             return bool(cluster.voters) and not cluster.membership_unknown and not old
         return False

@@ -20,7 +20,7 @@ from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.record import Record, Status, id_for
 from quorumshift.guard.starting import record_request
 from quorumshift.guard.views.messages import GuardMessages, left_text, nodes_text, sender_of
-from quorumshift.usecases.retries import deliver
+from quorumshift.usecases.retries import send_final_notification
 
 _STOPPED = {"wasRunning": False, "progress": "stopped"}
 
@@ -100,7 +100,7 @@ def end_failed_execution(deployments: RollingDeployments, data: DeployState) -> 
         outcome = messages.held(data, text, ways)
     else:
         outcome = messages.failed(data, text, is_touched)
-    outcome = deliver(outcome, deployments.executor, deployments.clock)
+    outcome = send_final_notification(outcome, deployments.executor, deployments.clock)
     return {**to_json(outcome), "touched": is_touched, "held": left is Left.HELD}
 
 

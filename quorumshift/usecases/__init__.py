@@ -1,1 +1,1 @@
-"""The logic of the Lambda functions, in terms of ports and domain alone."""
+"""The logic behind the Lambda handlers. It uses the domain for decisions and the ports for I/O."""

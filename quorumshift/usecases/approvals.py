@@ -43,37 +43,42 @@ class ApprovalGate:
     clock: Clock
 
     def before_traffic(
-        self, deployment: Deployment, question: str, check: Callable[[str], HookResult]
+        self, deployment: Deployment, invocation_id: str, check: Callable[[str], HookResult]
     ) -> HookResult | None:
-        """Run ``check``, then wait for the approval. Returns the hook's result, or ``None`` while
-        nobody has decided. ``question``: the id of the hook invocation."""
+        """Run ``check`` and, if the deployment needs an approval before traffic shifts, request
+        one.
+
+        Returns the hook's result, or ``None`` while the approval is pending.
+        """
         if TRAFFIC.name not in deployment.approve:
             return check(deployment.id)
-        known = approval_of(self.evidence.read(deployment.id), TRAFFIC)
-        if known.question is None:
-            found = check(deployment.id)
-            if not found.passed:
-                return found
+        approval = approval_of(self.evidence.read(deployment.id), TRAFFIC)
+        if approval.question is None:
+            result = check(deployment.id)
+            if not result.passed:
+                return result
             notification = approval_wanted(
-                self.service, deployment.id, found.reason, self.test_url, self.dashboard
+                self.service, deployment.id, result.reason, self.test_url, self.dashboard
             )
             self.notifier.notify(notification)
-            self.evidence.write(deployment.id, asking(found, question, self.test_url))
-        return known.answer
+            self.evidence.write(deployment.id, asking(result, invocation_id, self.test_url))
+        return approval.answer
 
-    def before_handover(self, deployment: Deployment, question: str = "") -> bool | None:
-        """Return whether the votes may move, or ``None`` while the approval is pending.
-        ``question``: the id of the hook invocation."""
+    def before_handover(self, deployment: Deployment, invocation_id: str = "") -> bool | None:
+        """Return whether the handover is approved, or ``None`` while the approval is pending.
+
+        If the deployment needs this approval, the first call asks the operator for it.
+        """
         if HANDOVER.name not in deployment.approve:
             return True
-        known = approval_of(self.evidence.read(deployment.id), HANDOVER)
-        if known.question is None:
+        approval = approval_of(self.evidence.read(deployment.id), HANDOVER)
+        if approval.question is None:
             notification = handover_approval_wanted(
                 self.service, deployment.id, self.dashboard, final=deployment.irreversible
             )
             self.notifier.notify(notification)
-            self.evidence.write(deployment.id, asking_for_handover(question, self.clock.now()))
-        return known.answer.passed if known.answer else None
+            self.evidence.write(deployment.id, asking_for_handover(invocation_id, self.clock.now()))
+        return approval.answer.passed if approval.answer else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,10 +91,11 @@ class Approver:
     clock: Clock
     after_approval: Callable[[Pause], str]
 
-    def waits(self, deployment: str) -> str:
-        """Return the pause at which a running deployment waits for an approval, or empty."""
-        known = approval_of(self.evidence.read(deployment))
-        return known.pause.name if known.is_open else ""
+    def find_pending_pause(self, deployment: str) -> str:
+        """Return the name of the pause at which a deployment awaits approval, or an empty
+        string."""
+        approval = approval_of(self.evidence.read(deployment))
+        return approval.pause.name if approval.is_open else ""
 
     def decide(
         self,
@@ -106,52 +112,55 @@ class Approver:
         Raises ``InvalidRequest`` if the deployment is not waiting, has the opposite decision, or
         the approval is too late. Raises ``Transient`` if it is unknown whether the decision counts.
         """
-        known = approval_of(self.evidence.read(deployment), pause)
-        if known.question is None:
-            which = f" before {self.after_approval(pause)}" if pause else ""
+        approval = approval_of(self.evidence.read(deployment), pause)
+        if approval.question is None:
+            pause_text = f" before {self.after_approval(pause)}" if pause else ""
             raise InvalidRequest(
-                f"deployment {deployment} is not waiting for approval{which}. Run `quorumshift "
-                "watch` to see when approval is needed"
+                f"deployment {deployment} is not waiting for approval{pause_text}. Run "
+                "`quorumshift watch` to see when approval is needed"
             )
-        said = known.answer
-        if said is not None:
-            _refuse_opposite(deployment, said, approved=approved)
-        if approved and known.is_late(self.clock.now()):
+        decision = approval.answer
+        if decision is not None:
+            _require_same_decision(deployment, decision, approved=approved)
+        if approved and approval.is_late(self.clock.now()):
             raise InvalidRequest(
                 f"the approval request for deployment {deployment} expired after "
                 f"{HANDOVER_MINUTES} minutes, so the handover can no longer start. Run "
                 "`quorumshift watch` to see the outcome"
             )
-        if said is None:
-            ours = answered(known.pause, approved=approved, who=who, comment=comment)
-            self.evidence.write(deployment, ours)
-            said = self._first_answer(deployment, known.pause)
-            _refuse_opposite(deployment, said, approved=approved)
-        if not (approved and known.pause is HANDOVER):
-            self.answers.answer(deployment, known.question, approved)
-        elif known.question:  # a pass stops blue, so only the handover sends it
-            self.handovers.start(deployment, known.question, Colour.GREEN)
-        return known.pause, said
+        if decision is None:
+            our_decision = answered(approval.pause, approved=approved, who=who, comment=comment)
+            self.evidence.write(deployment, our_decision)
+            decision = self._wait_for_first_decision(deployment, approval.pause)
+            _require_same_decision(deployment, decision, approved=approved)
+        if not (approved and approval.pause is HANDOVER):
+            self.answers.answer(deployment, approval.question, approved)
+        elif approval.question:  # a pass stops blue, so only the handover sends it
+            self.handovers.start(deployment, approval.question, Colour.GREEN)
+        return approval.pause, decision
 
-    def _first_answer(self, deployment: str, pause: Pause) -> HookResult:
-        """Wait for the decision that counts. The evidence lags, so another operator's decision may
-        precede ours."""
+    def _wait_for_first_decision(self, deployment: str, pause: Pause) -> HookResult:
+        """Wait until the evidence log shows a decision for this pause, and return the first one.
+
+        The log is eventually consistent, so another operator's decision may precede ours.
+        """
         deadline = self.clock.now() + _READABLE_SECONDS
-        while (said := approval_of(self.evidence.read(deployment), pause).answer) is None:
+        while (decision := approval_of(self.evidence.read(deployment), pause).answer) is None:
             if self.clock.now() >= deadline:
                 raise Transient(
                     f"could not confirm your decision on deployment {deployment}, because it has "
                     "not appeared in the evidence log yet; run the command again"
                 )
             self.clock.sleep(_PAUSE_SECONDS)
-        return said
+        return decision
 
 
-def _refuse_opposite(deployment: str, said: HookResult, *, approved: bool) -> None:
-    if said.passed is not approved:
-        then = (
+def _require_same_decision(deployment: str, decision: HookResult, *, approved: bool) -> None:
+    """Raise ``InvalidRequest`` if the recorded decision contradicts the requested one."""
+    if decision.passed is not approved:
+        advice = (
             "to stop the deployment, run `quorumshift stop`"
-            if said.passed
+            if decision.passed
             else "rejected deployments are rolled back"
         )
-        raise InvalidRequest(f"deployment {deployment} was already {said.reason}; {then}")
+        raise InvalidRequest(f"deployment {deployment} was already {decision.reason}; {advice}")

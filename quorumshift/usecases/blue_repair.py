@@ -39,20 +39,24 @@ class BlueRepair:
     policy: Policy
 
     def run(self, deployment: str) -> None:
-        """Repair what can be repaired now. A rejected step doesn't stop the deployment."""
+        """Replace crashed blue voters. If a step fails, log it and leave it to the next poll."""
         try:
             self._perform_steps(deployment)
         except (ChangeRefused, Transient) as error:
             logger.warning("Could not replace a blue voter; the next poll will retry: %s", error)
 
     def _perform_steps(self, deployment: str) -> None:
+        """Observe the cluster and apply repair steps until none is left or the time is up.
+
+        After adding a learner, keep polling so that it can be promoted as soon as it catches up.
+        """
         deadline = self.clock.now() + _LONGEST_SECONDS
         awaits_learner = False
         while self.clock.now() < deadline:
-            seen = self.observer.observe(deployment)
-            step = plan_repair(derive_facts(seen, self.capabilities, self.policy))
+            cluster = self.observer.observe(deployment)
+            step = plan_repair(derive_facts(cluster, self.capabilities, self.policy))
             if step is not None and self._may_change_votes(deployment):
-                self.handover.apply(step, seen)
+                self.handover.apply(step, cluster)
                 logger.info("Replacing a blue voter: %s %s", step.kind.value, step.address)
                 awaits_learner = step.kind is StepKind.ADMIT
             elif not awaits_learner:
@@ -60,5 +64,6 @@ class BlueRepair:
             self.clock.sleep(_PAUSE_SECONDS)
 
     def _may_change_votes(self, deployment: str) -> bool:
+        """Return whether the deployment is still running and no handover is moving its votes."""
         is_running = self.deployments.brief(deployment).progress is Progress.RUNNING
         return is_running and not self.handovers.state(deployment).running

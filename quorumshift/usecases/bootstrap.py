@@ -49,14 +49,15 @@ class Bootstrapper:
     """Gets each record that this call has stored."""
 
     def ensure(self) -> str:
-        """Bootstrap the cluster if that is still to do. Afterwards this costs one read.
+        """Bootstrap the cluster unless that was already done, which takes only one read to check.
 
-        Returns why there is no cluster to reconcile; empty: there is one, or there has been.
+        Returns the reason why there's no cluster yet, or an empty string if it has been
+        bootstrapped.
         """
         try:
             record = self.store.read()
             running = record is not None and record.state is BootstrapState.RUNNING
-            return "" if running else self._run(record)
+            return "" if running else self._bootstrap_and_alert(record)
         except Transient as error:
             if not self.observer.observe(None).voters:
                 raise
@@ -64,53 +65,67 @@ class Bootstrapper:
             return ""
 
     def forget(self) -> None:
-        """Let the next tasks start a new, empty cluster. Only while no task is left."""
+        """Reset the bootstrap record, so that the next tasks start a new, empty cluster.
+
+        Call this only when the service has no tasks left.
+        """
         if record := emptied(self.store.read(), self.clock.now()):
             self.store.write(record)
             if self.on_change:
                 self.on_change(record)
 
-    def report_loss(self, seen: ClusterObservation) -> str:
-        """If all members are lost, notify the operator and return the reason; else empty."""
-        return "" if seen.voters else self._run(self.store.read())
+    def report_loss(self, cluster: ClusterObservation) -> str:
+        """If every member is lost, notify the operator and return the reason. Otherwise, return an
+        empty string."""
+        return "" if cluster.voters else self._bootstrap_and_alert(self.store.read())
 
     def plan(
-        self, found: RecoveryPlan, seen: ClusterObservation, *, has_snapshot: bool
+        self, recovery_plan: RecoveryPlan, cluster: ClusterObservation, *, has_snapshot: bool
     ) -> RecoveryPlan:
-        """Plan what ``quorumshift recover`` offers if no voter answers. Changes nothing."""
-        tasks = self._statuses(seen)
-        return plan_bootstrap(found, self.store.read(), seen, tasks, has_snapshot=has_snapshot)
+        """Return the plan that ``quorumshift recover`` offers when no voter responds."""
+        tasks = self._read_statuses(cluster)
+        return plan_bootstrap(
+            recovery_plan, self.store.read(), cluster, tasks, has_snapshot=has_snapshot
+        )
 
-    def start_over(self, agreed: RecoveryPlan) -> None:
-        """Bootstrap the new, empty cluster that the operator has agreed to. If several calls do
-        that at once, one writes the record, and all of them send it.
+    def start_over(self, agreed_plan: RecoveryPlan) -> None:
+        """Bootstrap the new, empty cluster that the operator has agreed to.
 
-        Raises ``ChangeRefused`` if the plan does not hold any more.
+        If several calls do this at once, one writes the record and all of them send it. Raises
+        ``ChangeRefused`` if the cluster has changed so that the plan no longer applies.
         """
         record = self.store.read()
-        if record is None or record.version < agreed.record_version:
-            seen = self.observer.observe(None)
-            tasks = self._statuses(seen)
-            now = plan_bootstrap(plan_recovery(seen, None), record, seen, tasks, has_snapshot=False)
-            if now.way != agreed.way:
-                raise ChangeRefused(f"No new cluster was bootstrapped. {now.reason}")
-            record = self._write(name_nodes(agreed.record_version, seen, tasks))
-        step, _ = self._advance(record)
+        if record is None or record.version < agreed_plan.record_version:
+            cluster = self.observer.observe(None)
+            tasks = self._read_statuses(cluster)
+            current_plan = plan_bootstrap(
+                plan_recovery(cluster, None), record, cluster, tasks, has_snapshot=False
+            )
+            if current_plan.way != agreed_plan.way:
+                raise ChangeRefused(f"No new cluster was bootstrapped. {current_plan.reason}")
+            record = self._store_record(name_nodes(agreed_plan.record_version, cluster, tasks))
+        step, _ = self._perform_steps(record)
         if step.reason or not self.observer.observe(None).voters:
             raise Transient(step.reason or "the new cluster did not respond; check the task logs")
 
-    def _statuses(self, seen: ClusterObservation) -> Statuses:
-        return self.tasks.statuses([one.address for one in seen.nodes if one.task or one.stopping])
+    def _read_statuses(self, cluster: ClusterObservation) -> Statuses:
+        """Ask every running or stopping task for its bootstrap status."""
+        return self.tasks.statuses(
+            [node.address for node in cluster.nodes if node.task or node.stopping]
+        )
 
-    def _advance(self, record: BootstrapRecord | None) -> tuple[BootstrapStep, int]:
-        """Take steps from the stored ``record`` until nothing more is to be expected, or the
-        time is up. Returns the last step, and the record's version."""
+    def _perform_steps(self, record: BootstrapRecord | None) -> tuple[BootstrapStep, int]:
+        """Perform bootstrap steps until there's nothing left to wait for or the time is up.
+
+        A step either stores a new record or sends the stored one to tasks. Returns the last step
+        and the record's version.
+        """
         deadline, pause = self.clock.now() + _POLL_SECONDS, PAUSE
         while True:
-            seen = self.observer.observe(None)
-            step = decide(record, seen, self._statuses(seen))
+            cluster = self.observer.observe(None)
+            step = decide(record, cluster, self._read_statuses(cluster))
             if step.write is not None:
-                record, pause = self._write(step.write), PAUSE
+                record, pause = self._store_record(step.write), PAUSE
                 continue
             if record is not None and step.send_to:
                 refusals = self.tasks.send(record, step.send_to)
@@ -122,8 +137,9 @@ class Bootstrapper:
             pause = min(pause * 1.5, _LONGEST_PAUSE)
             record = self.store.read()
 
-    def _write(self, record: BootstrapRecord) -> BootstrapRecord:
-        """Try to store the record. Returns the stored one, which may be another function's."""
+    def _store_record(self, record: BootstrapRecord) -> BootstrapRecord:
+        """Try to store the record, and return the stored one, which a concurrent call may have
+        written."""
         self.store.write(record)
         stored = self.store.read()
         if stored is None or stored.version < record.version:
@@ -132,19 +148,21 @@ class Bootstrapper:
             self.on_change(record)
         return stored
 
-    def _run(self, record: BootstrapRecord | None) -> str:
-        step, version = self._advance(record)
+    def _bootstrap_and_alert(self, record: BootstrapRecord | None) -> str:
+        """Continue the bootstrap, send any alert, and return why it's incomplete (empty if it's
+        complete)."""
+        step, version = self._perform_steps(record)
         if step.alert:
-            self._notify(step, version)
+            self._send_alert(step, version)
         return step.reason
 
-    def _notify(self, step: BootstrapStep, version: int) -> None:
-        """Notify the operator, at most once a day. A later run resends a message that failed."""
+    def _send_alert(self, step: BootstrapStep, version: int) -> None:
+        """Send the step's alert at most once a day. If sending fails, a later run tries again."""
         now, cause = self.clock.now(), f"bootstrap-{version}-{step.alert.replace(' ', '-')}"
-        today = f"{cause}-{now // SAME_PROBLEM_SECONDS:.0f}"
-        if not self.sent.was_sent(today) and self.sent.claim(
-            f"{today}-{now // _SENDING_SECONDS:.0f}"
+        daily_key = f"{cause}-{now // SAME_PROBLEM_SECONDS:.0f}"
+        if not self.sent.was_sent(daily_key) and self.sent.claim(
+            f"{daily_key}-{now // _SENDING_SECONDS:.0f}"
         ):
             notice = no_cluster(self.service, step.alert, step.reason)
             self.notifier.notify(notice)
-            self.sent.claim(today)
+            self.sent.claim(daily_key)

@@ -34,15 +34,16 @@ class CommandSteps:
         Raises ``PreDeployFailed``, ``StoppedForAnother`` and ``Transient``.
         """
         if state.command_step and state.command_step.status is CommandStatus.RUNNING:
-            return self._poll(state.command_step, state)
+            return self._poll_task(state.command_step, state)
         remaining = [step for step in self.steps if step.name not in state.passed_steps]
         if not remaining:
             return CommandStep(CommandStatus.ALL_PASSED)
         if not remaining[0].command:  # a stack update has just added a function step
             return CommandStep(CommandStatus.PENDING)
-        return self._start(remaining[0], state)
+        return self._start_task(remaining[0], state)
 
-    def _start(self, step: OwnCheck, state: DeployState) -> CommandStep:
+    def _start_task(self, step: OwnCheck, state: DeployState) -> CommandStep:
+        """Start the step's ECS task on the new revision, and return the step as running."""
         # Other executions find the task in ECS, so this only has to last until ECS lists it.
         self.ownership.begin_steps(state, until=self.clock.now() + ECS_DELAY_SECONDS)
         key = f"{state.execution.id}/{step.name}"
@@ -50,34 +51,44 @@ class CommandSteps:
             arn = self.tasks.start(state.revision.new, step.command, key)
         except PreDeployFailed as error:
             self.ownership.end_steps(state)
-            raise _failure(step.name, f"could not start: {error}") from error
+            raise _build_step_error(step.name, f"could not start: {error}") from error
         return CommandStep(CommandStatus.RUNNING, step.name, arn, self.clock.now(), step.seconds)
 
-    def _poll(self, step: CommandStep, state: DeployState) -> CommandStep:
+    def _poll_task(self, step: CommandStep, state: DeployState) -> CommandStep:
+        """Check the step's ECS task, stop it if it has timed out, and return the step's status.
+
+        Raises ``PreDeployFailed`` if the task has failed, has disappeared or doesn't stop.
+        """
         elapsed = self.clock.now() - step.started
         timeout = f"timed out after {step.seconds} s"
         try:
             task = self.tasks.describe(step.task)
             if task is None and elapsed >= ECS_DELAY_SECONDS:
-                raise _failure(step.name, f"has no result, because ECS can't find {step.task}")
+                raise _build_step_error(
+                    step.name, f"has no result, because ECS can't find {step.task}"
+                )
             if task and task.has_stopped:
-                return self._finish(step, task, state)
+                return self._finish_step(step, task, state)
             if task and not task.is_stopping and elapsed >= step.seconds:
                 self.tasks.stop(task.arn, f"it {timeout}")
         except Transient as error:  # the task keeps running during an outage of the ECS API
             logger.warning("Could not poll task %s: %s", step.task, error)
         if elapsed >= step.seconds + ECS_DELAY_SECONDS:
             advice = f"To stop it, run `{format_stop_command(step.task)}`"
-            raise _failure(step.name, f"{timeout}, and its task may still be running. {advice}")
+            raise _build_step_error(
+                step.name, f"{timeout}, and its task may still be running. {advice}"
+            )
         return step
 
-    def _finish(self, step: CommandStep, task: StepTask, state: DeployState) -> CommandStep:
+    def _finish_step(self, step: CommandStep, task: StepTask, state: DeployState) -> CommandStep:
+        """Mark the step as passed if its stopped task succeeded, or raise ``PreDeployFailed``."""
         self.ownership.end_steps(state)
         problem = describe_failure(task)
         if not problem:
             return replace(step, status=CommandStatus.PASSED)
-        raise _failure(step.name, f"{problem.rstrip('.')}. {self.tasks.quote_log(task)}")
+        raise _build_step_error(step.name, f"{problem.rstrip('.')}. {self.tasks.quote_log(task)}")
 
 
-def _failure(step: str, problem: str) -> PreDeployFailed:
+def _build_step_error(step: str, problem: str) -> PreDeployFailed:
+    """Build the error that reports a problem with the named pre-deploy step."""
     return PreDeployFailed(f'pre-deploy step "{step}" {problem}')

@@ -29,7 +29,7 @@ from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import AutoScaling, Builds, TaskDiscovery
 from quorumshift.ports.traffic import ProductionRoute
 from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
-from quorumshift.usecases.retries import describe_owner, other_deployment
+from quorumshift.usecases.retries import describe_with_superseded_reason, find_other_deployment
 from quorumshift.usecases.vote_locks import VoteLocks
 
 PATIENCE_SECONDS = 40
@@ -141,7 +141,7 @@ class Finalizer:
         another deployment is in progress by now, nothing is checked: it may have changed the
         cluster.
         """
-        if other := other_deployment(self.deployments, deployment):
+        if other := find_other_deployment(self.deployments, deployment):
             return Verified(self.observer.judge_once(None), other)
         seen = require_healthy(
             self.observer.wait_until_healthy(None),
@@ -164,7 +164,7 @@ class Finalizer:
         """
         described = self.deployments.describe(deployment)
         observer = self.observer.allow_degraded(described.allows_degraded)
-        if other := other_deployment(self.deployments, deployment) or described.replaced_by:
+        if other := find_other_deployment(self.deployments, deployment) or described.replaced_by:
             return Verified(self.observer.judge_once(None), other)
         seen = require_healthy(
             observer.advise(observer.wait_until_steady(None)),
@@ -193,7 +193,7 @@ class Finalizer:
         seen = self.observer.observe(deployment)  # first, so that the rest is newer than this
         if deployment is None:
             return "" if self.deployments.active() is not None else self._give_back(seen)
-        described, over = describe_owner(self.deployments, deployment)
+        described, over = describe_with_superseded_reason(self.deployments, deployment)
         if over or described.progress is Progress.RUNNING:
             return over or f"Tasks remain locked because {deployment} is still in progress"
         return self._give_back(seen)
@@ -216,7 +216,7 @@ class Finalizer:
         votes. They must not move back after a success, once another deployment has started, or
         after the last old voter of an irreversible deployment has left.
         """
-        described, over = describe_owner(self.deployments, deployment)
+        described, over = describe_with_superseded_reason(self.deployments, deployment)
         if over or self._is_final(described):
             return False
         return was is Progress.RUNNING or bool(members_to_remove(self.observer.observe(deployment)))
@@ -229,7 +229,7 @@ class Finalizer:
         described = self.deployments.describe(deployment)
         if described.progress is Progress.RUNNING:
             return True
-        if other_deployment(self.deployments, deployment, described.undone_by):
+        if find_other_deployment(self.deployments, deployment, described.undone_by):
             return False
         if described.progress is not Progress.SUCCEEDED:
             return left_behind(self.observer.observe(deployment), self.policy)

@@ -1,4 +1,5 @@
-"""Does the handover's I/O: observes, does the planned step, and checks whether blue may stop."""
+"""Performs the handover's I/O: observes the cluster, applies the planned step, and checks whether
+blue may stop."""
 
 from __future__ import annotations
 
@@ -92,49 +93,57 @@ class Handover:
         self._policy = policy
 
     def observe(self, deployment: str | None) -> ClusterState:
-        """Observe nodes, votes, locks and the deployment. With ``None``, the result names the
-        deployment that is in progress, if there is one."""
+        """Observe the nodes, votes and locks, and whether the deployment was stopped or superseded.
+
+        Between deployments, pass ``None``. The result then includes any deployment that has
+        started.
+        """
         if deployment is None:
-            return ClusterState(self._observer.observe(None), False, self.busy())
-        described = self._deployments.brief(deployment)
-        over = why_superseded(self._deployments, described)
-        stopped = described.progress is not Progress.RUNNING
+            return ClusterState(self._observer.observe(None), False, self.find_active_deployment())
+        details = self._deployments.brief(deployment)
+        superseded_reason = why_superseded(self._deployments, details)
+        stopped = details.progress is not Progress.RUNNING
         return ClusterState(
             self._observer.observe(deployment),
             stopped,
-            superseded=over,
-            allows_degraded=described.allows_degraded,
+            superseded=superseded_reason,
+            allows_degraded=details.allows_degraded,
         )
 
-    def busy(self) -> str:
-        """The id of the deployment in progress; empty: there is none."""
+    def find_active_deployment(self) -> str:
+        """Return the ID of the deployment in progress, or an empty string if there is none."""
         return self._deployments.active() or ""
 
     def act(self, planned: Iteration, state: ClusterState, deployment: str | None) -> StepResult:
-        """Do the planned step, unless the deployment or a voter has changed since the observation,
-        which may be minutes old if Lambda was throttled.
+        """Apply the planned step, after checking that it's still safe.
 
-        If Raft refuses the step or does not reply, the result has the reason, and the next
-        observation shows whether it was done. Raises ``Transient`` if AWS does not answer.
+        The observation may be minutes old if Lambda was throttled, so the step is refused if the
+        deployment or a voter has changed since then.
+
+        The result holds the reason for a refusal, and is empty on success. If Raft doesn't reply,
+        the next observation shows whether the step took effect. Raises ``Transient`` if AWS doesn't
+        respond.
         """
-        step, seen = planned.plan.step, state.cluster
+        step, cluster = planned.plan.step, state.cluster
         if step is None:
             return StepResult("")
-        if (changed := self._changed(state, deployment)) is not None:
+        if (changed := self._describe_deployment_change(state, deployment)) is not None:
             return StepResult(changed)
-        if back := self._reachable_again(step, seen):
-            return StepResult(f"{comma_list(back)} started responding again")
+        if recovered := self._find_recovered_voters(step, cluster):
+            return StepResult(f"{comma_list(recovered)} started responding again")
         rolling_back = deployment is not None and planned.goal is Colour.BLUE
-        if not rolling_back and (kept := self._kept_copy(step, seen)):
-            return kept
-        if step.kind is StepKind.ADMIT and (failure := self._depose_odd_leader(seen)):
+        if not rolling_back and (refusal := self._refuse_if_data_is_needed(step, cluster)):
+            return refusal
+        if step.kind is StepKind.ADMIT and (failure := self._replace_diverged_leader(cluster)):
             return StepResult(failure)
         deadline = self._clock.now() + (RETRY_SECONDS if step.kind in _MAY_BE_EARLY else 0)
         while True:
-            if unreachable := self._unreachable(step, seen, admits_voter=planned.plan.admits_voter):
+            if unreachable := self._find_newly_unreachable_voters(
+                step, cluster, admits_voter=planned.plan.admits_voter
+            ):
                 return StepResult(f"{comma_list(unreachable)} stopped responding")
             try:
-                self._do(step, _via(seen, planned.asked_before))
+                self._execute_step(step, _list_members_to_contact(cluster, planned.asked_before))
             except ChangeRefused as error:
                 return StepResult(str(error))
             except Transient as error:
@@ -145,36 +154,44 @@ class Handover:
                 self._clock.sleep(TRY_EVERY_SECONDS)
             else:
                 if step.kind is StepKind.ADMIT and planned.plan.promotes_next:
-                    self._await_learner(step.address, _via(seen, 0)[:1])
+                    self._wait_for_learner(step.address, _list_members_to_contact(cluster, 0)[:1])
                 return StepResult("")
 
-    def _kept_copy(self, step: Step, seen: ClusterObservation) -> StepResult | None:
-        """Refuse a step that gives up a healthy voter's copy, unless the others are whole."""
-        node = seen.node(step.address)
-        gives_up = step.kind in (StepKind.REMOVE, StepKind.END)
-        if not (gives_up and node and node.task and node in health_of(seen, self._policy).healthy):
+    def _refuse_if_data_is_needed(
+        self, step: Step, cluster: ClusterObservation
+    ) -> StepResult | None:
+        """Return a refusal if the step would remove a healthy voter whose copy of the data is still
+        needed, because the other copies may be damaged. Otherwise, return ``None``."""
+        node = cluster.node(step.address)
+        removes_node = step.kind in (StepKind.REMOVE, StepKind.END)
+        if not (
+            removes_node and node and node.task and node in health_of(cluster, self._policy).healthy
+        ):
             return None
-        if alarm := kept_by_alarm(seen, node):
+        if alarm := kept_by_alarm(cluster, node):
             return StepResult(alarm)
-        copies = self._observer.compare(seen)
+        copies = self._observer.compare(cluster)
         if copies is None or copies.spares(node.address):
             return None
-        green = [one.address for one in seen.nodes if one.colour is Colour.GREEN]
-        why = copies.against_version(green) or copies.sentence
-        return StepResult(why, copies_differ=copies.agreement is Agreement.DIFFER)
+        green = [other.address for other in cluster.nodes if other.colour is Colour.GREEN]
+        reason = copies.against_version(green) or copies.sentence
+        return StepResult(reason, copies_differ=copies.agreement is Agreement.DIFFER)
 
-    def _depose_odd_leader(self, seen: ClusterObservation) -> str:
-        """A new node copies the leader, so move leadership away from a copy that is known to be
-        wrong. Returns why that failed; empty: it did not."""
-        health = health_of(seen, self._policy)
-        copies = self._observer.compare(seen)
+    def _replace_diverged_leader(self, cluster: ClusterObservation) -> str:
+        """Transfer leadership if the leader's data differs from the majority's, because a new node
+        would copy it.
+
+        Returns the reason if the transfer fails, and an empty string otherwise.
+        """
+        health = health_of(cluster, self._policy)
+        copies = self._observer.compare(cluster)
         if not (copies and health.leader and copies.outvotes(health.leader.address)):
             return ""
-        sound = [node for node in health.healthy if node.address not in copies.odd]
+        intact = [node for node in health.healthy if node.address not in copies.odd]
         try:
-            if not sound:
+            if not intact:
                 raise ChangeRefused("No voter has an intact copy of the data")
-            self._raft.transfer(str(sound[0].raft_id), _via(seen, 0))
+            self._raft.transfer(str(intact[0].raft_id), _list_members_to_contact(cluster, 0))
         except (ChangeRefused, Transient) as error:
             return (
                 f"{copies.sentence} The affected node is the leader, so a new node would copy its "
@@ -182,82 +199,106 @@ class Handover:
             )
         return ""
 
-    def _await_learner(self, address: str, leader: list[str]) -> None:
-        """Wait briefly for a new learner's first answer, which saves an iteration and its pause of
-        whole seconds. The next observation decides whether it may vote. The leader is asked too,
-        because a learner cannot authenticate us."""
-        asked, deadline = [*leader, address], self._clock.now() + STARTS_SECONDS
-        while address not in self._raft.observe(asked).reports and self._clock.now() < deadline:
+    def _wait_for_learner(self, address: str, leader: list[str]) -> None:
+        """Wait briefly until a new learner responds, which saves the handover an iteration.
+
+        The next observation decides whether the learner may vote. The leader is queried too,
+        because a learner can't authenticate us.
+        """
+        addresses, deadline = [*leader, address], self._clock.now() + STARTS_SECONDS
+        while address not in self._raft.observe(addresses).reports and self._clock.now() < deadline:
             self._clock.sleep(TRY_EVERY_SECONDS)
 
-    def _changed(self, state: ClusterState, deployment: str | None) -> str | None:
-        """What has changed about the deployment since the observation; ``None``: nothing."""
+    def _describe_deployment_change(
+        self, state: ClusterState, deployment: str | None
+    ) -> str | None:
+        """Describe how the deployment has changed since ``state`` was observed, or return
+        ``None``."""
         if deployment is None:
-            busy = self.busy()
-            if busy == state.busy:
+            active = self.find_active_deployment()
+            if active == state.busy:
                 return None
-            return f"{busy or state.busy} has {'started' if busy else 'ended'} since the last poll"
-        described = self._deployments.brief(deployment)
-        over = why_superseded(self._deployments, described)
-        if over != state.superseded:
-            return over or f"{deployment} is managing the voters again"
-        if (described.progress is not Progress.RUNNING) != state.stopped:
-            return f"{deployment} has ended since the last poll ({described.progress.value})"
+            return (
+                f"{active or state.busy} has {'started' if active else 'ended'} since the last poll"
+            )
+        details = self._deployments.brief(deployment)
+        superseded_reason = why_superseded(self._deployments, details)
+        if superseded_reason != state.superseded:
+            return superseded_reason or f"{deployment} is managing the voters again"
+        if (details.progress is not Progress.RUNNING) != state.stopped:
+            return f"{deployment} has ended since the last poll ({details.progress.value})"
         return None
 
-    def _reachable_again(self, step: Step, seen: ClusterObservation) -> list[str]:
-        """The unreachable voters that the step gives up, and that answer now. It was planned as
-        costing no healthy vote. A green task that loses its lock may stop at once."""
+    def _find_recovered_voters(self, step: Step, cluster: ClusterObservation) -> list[str]:
+        """Return the unreachable voters that the step would remove or unlock, but that now respond.
+
+        The plan assumed that losing them costs no healthy vote. Unlocking counts for a green task,
+        because it may be stopped immediately.
+        """
         removed = step.address if step.kind is StepKind.REMOVE else None
         released = step.tasks if step.kind is StepKind.RELEASE else ()
         unreachable = [
             node.address
-            for node in seen.voters
+            for node in cluster.voters
             if node.task and node.report is None
             if node.address == removed or (node.task in released and node.colour is Colour.GREEN)
         ]
-        answer = self._raft.observe(unreachable).reports if unreachable else {}
-        return [address for address in unreachable if address in answer]
+        reports = self._raft.observe(unreachable).reports if unreachable else {}
+        return [address for address in unreachable if address in reports]
 
-    def _unreachable(
-        self, step: Step, seen: ClusterObservation, *, admits_voter: bool
+    def _find_newly_unreachable_voters(
+        self, step: Step, cluster: ClusterObservation, *, admits_voter: bool
     ) -> list[str]:
-        """The voters that became unreachable since the step was planned, if it gives up a vote or a
-        lock, or adds a vote that does not count yet. Without them it might be one vote too many."""
-        weakens = admits_voter or step.kind in (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
-        given_up = seen.node(step.address) if weakens else None
-        if given_up is None or (step.kind is StepKind.REMOVE and given_up.report is None):
+        """Return the voters that have stopped responding since the step was planned.
+
+        This checks only steps that could cost the quorum without those voters: removing, unlocking
+        or stopping a node, or adding a voter that hasn't started yet.
+        """
+        reduces_margin = admits_voter or step.kind in (
+            StepKind.REMOVE,
+            StepKind.RELEASE,
+            StepKind.END,
+        )
+        target = cluster.node(step.address) if reduces_margin else None
+        if target is None or (step.kind is StepKind.REMOVE and target.report is None):
             return []
         others = [
             node.address
-            for node in seen.voters
-            if node.report and not (step.kind is StepKind.REMOVE and node is given_up)
+            for node in cluster.voters
+            if node.report and not (step.kind is StepKind.REMOVE and node is target)
         ]
-        answer = self._raft.observe(others).reports
-        return [address for address in others if address not in answer]
+        reports = self._raft.observe(others).reports
+        return [address for address in others if address not in reports]
 
-    def refreshed(self, last: FinalCheck, deployment: str) -> FinalCheck:
-        """Return ``last``, or a new observation if ``last`` is stale."""
-        fresh = self._clock.now() - last.at <= FRESH_SECONDS
-        return last if fresh else self.final_check(deployment)
+    def recheck_if_stale(self, last_check: FinalCheck, deployment: str) -> FinalCheck:
+        """Return ``last_check`` if it's recent, or check again whether the blue tasks may stop."""
+        is_fresh = self._clock.now() - last_check.at <= FRESH_SECONDS
+        return last_check if is_fresh else self.final_check(deployment)
 
     def final_check(self, deployment: str) -> FinalCheck:
-        """Whether every blue task may stop now."""
+        """Observe the cluster, and check that stopping every blue task now would keep the quorum.
+
+        The check also fails if the deployment has been stopped.
+        """
         state = self.observe(deployment)
-        guard = termination_guard(state.cluster, Colour.BLUE, self._policy)
-        found = HookResult(
+        verdict = termination_guard(state.cluster, Colour.BLUE, self._policy)
+        result = HookResult(
             HANDOVER_STAGE,
-            guard.decision is Decision.PROCEED and not state.stopped,
-            WAS_STOPPED if state.stopped else guard.sentence,
-            dict(to_json(guard.evidence)),
+            verdict.decision is Decision.PROCEED and not state.stopped,
+            WAS_STOPPED if state.stopped else verdict.sentence,
+            dict(to_json(verdict.evidence)),
         )
-        return FinalCheck(found, state.cluster, self._clock.now())
+        return FinalCheck(result, state.cluster, self._clock.now())
 
-    def apply(self, step: Step, seen: ClusterObservation) -> None:
-        """Try a step once, on a fresh observation. Raises ``ChangeRefused`` and ``Transient``."""
-        self._do(step, _via(seen, 0))
+    def apply(self, step: Step, cluster: ClusterObservation) -> None:
+        """Try a step once. ``cluster`` must be a fresh observation.
 
-    def _do(self, step: Step, via: list[str]) -> None:
+        Raises ``ChangeRefused`` and ``Transient``.
+        """
+        self._execute_step(step, _list_members_to_contact(cluster, 0))
+
+    def _execute_step(self, step: Step, via: list[str]) -> None:
+        """Make the ECS or Raft call for a step. ``via`` lists the members to contact, in order."""
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
             self._locks.apply(step)
         elif step.kind is StepKind.END:
@@ -280,16 +321,17 @@ class Handover:
             self._raft.remove(step.raft_id, via)
 
 
-def _via(seen: ClusterObservation, asked_before: int) -> list[str]:
-    """The members to send a step to, in this order: the leader of the last term, then the others
-    that answered.
+def _list_members_to_contact(cluster: ClusterObservation, earlier_attempts: int) -> list[str]:
+    """Return the addresses of the responding members, with the latest term's leader first.
 
-    If a step was refused for long and there is no other way, the next member is asked first each
-    time. A node that the others cannot reach may reach all of them, and admit a node where they do
-    not.
+    The list is rotated by ``earlier_attempts``, so a step that keeps being refused goes to a
+    different member each time. In a one-way partition, that member may be able to add a node when
+    the others can't.
     """
-    members = [node for node in seen.nodes if node.report and node.role is not RaftRole.NON_MEMBER]
-    via = [
+    members = [
+        node for node in cluster.nodes if node.report and node.role is not RaftRole.NON_MEMBER
+    ]
+    addresses = [
         node.address
         for node in sorted(
             members,
@@ -300,5 +342,5 @@ def _via(seen: ClusterObservation, asked_before: int) -> list[str]:
             ),
         )
     ]
-    first = asked_before % len(via) if via else 0
-    return via[first:] + via[:first]
+    first = earlier_attempts % len(addresses) if addresses else 0
+    return addresses[first:] + addresses[:first]

@@ -84,50 +84,57 @@ class HookChecks:
         return replace(self, observer=self.observer.allow_degraded(allowed))
 
     def before_install(self, deployment: str) -> HookResult:
-        """Check that the cluster is healthy, stable and as tolerant as the policy requires, and
-        that its copies agree. Then lock a quorum of the votes."""
-        seen = self.observer.wait_until_whole(deployment, self.observer.compare)
-        check = _of_cluster("BeforeInstall", self.observer.advise(seen))
-        if not check.passed:
-            return check
-        after = self.locks.lock_quorum(deployment)
-        locked = sorted(node.address for node in after.voters if node.locked_until)
+        """Check that the cluster is healthy, stable and as fault-tolerant as the policy requires,
+        and that the nodes' data agrees. Then lock a quorum of the voters."""
+        health = self.observer.wait_until_whole(deployment, self.observer.compare)
+        result = _build_health_result("BeforeInstall", self.observer.advise(health))
+        if not result.passed:
+            return result
+        cluster = self.locks.lock_quorum(deployment)
+        locked = sorted(node.address for node in cluster.voters if node.locked_until)
         return replace(
-            check,
-            reason=f"{check.reason} Locked: {', '.join(locked) or 'none'}.",
-            evidence={**check.evidence, "locked": locked},
+            result,
+            reason=f"{result.reason} Locked: {', '.join(locked) or 'none'}.",
+            evidence={**result.evidence, "locked": locked},
         )
 
     def after_install(self, deployment: str) -> HookResult:
-        """Check that every green task runs, is stable and healthy, and has no vote."""
+        """Wait until every green task is running, stable and healthy. Fail at once if one is a
+        voter."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
-            seen = self.observer.observe(deployment)
-            trouble = self._trouble_of_green(deployment, seen)
-            voting = [node.address for node in _green(seen) if node.role is RaftRole.VOTER]
+            cluster = self.observer.observe(deployment)
+            problem = self._find_green_problem(deployment, cluster)
+            voting = [
+                node.address for node in _list_green_nodes(cluster) if node.role is RaftRole.VOTER
+            ]
             if voting:
-                trouble = f"{', '.join(voting)} started voting before the handover"
-            if not trouble or voting or self.clock.now() >= deadline:
+                problem = f"{', '.join(voting)} started voting before the handover"
+            if not problem or voting or self.clock.now() >= deadline:
                 break
             self.clock.sleep(PAUSE)
         if voting:
-            self._hold(deployment)
-        green = _green(seen)
-        fine = f"{len(green)} green tasks are stable and healthy, and none is a voter yet."
+            self._try_to_lock_quorum(deployment)
+        green = _list_green_nodes(cluster)
+        success_message = (
+            f"{len(green)} green tasks are stable and healthy, and none is a voter yet."
+        )
         evidence = {
-            **_evidence(HealthCheck(seen, assess(seen, self.policy))),
+            **_serialize_evidence(HealthCheck(cluster, assess(cluster, self.policy))),
             "green": {node.address: node.role.value for node in green},
         }
-        return HookResult("AfterInstall", not trouble, trouble or fine, evidence)
+        return HookResult("AfterInstall", not problem, problem or success_message, evidence)
 
     def after_allow_test_traffic(self, deployment: str) -> HookResult:
         """Check that green, and only green, serves the test listener. Then run the load test and
         the team's own checks."""
-        return self._own_too(deployment, self._answers(deployment))
+        return self._add_custom_checks(deployment, self._check_test_traffic(deployment))
 
-    def _answers(self, deployment: str) -> HookResult:
-        seen = self.observer.observe(deployment)
-        green = {node.address for node in _green(seen)}
+    def _check_test_traffic(self, deployment: str) -> HookResult:
+        """Check that the test listener forwards only to the green tasks and that they respond to
+        test requests. Then run the load test, if one is configured."""
+        cluster = self.observer.observe(deployment)
+        green = {node.address for node in _list_green_nodes(cluster)}
         targets = self._wait_for_targets(frozenset(green))
         evidence: dict[str, Any] = {"green": sorted(green), "targets": sorted(targets)}
         name = "AfterAllowTestTraffic"
@@ -137,101 +144,113 @@ class HookChecks:
                 f"which does not match the green tasks ({', '.join(sorted(green)) or 'none'})"
             )
             return HookResult(name, False, reason, evidence)
-        unanswered = self._unanswered(sorted(green))
-        blue = [node.address for node in seen.nodes if node.colour is Colour.BLUE]
-        if unanswered and any(not self._unanswered([one]) for one in blue):
-            reason = f"the blue tasks respond, but the green tasks do not: {unanswered}"
+        direct_failure = self._probe_tasks_directly(sorted(green))
+        blue = [node.address for node in cluster.nodes if node.colour is Colour.BLUE]
+        if direct_failure and any(not self._probe_tasks_directly([address]) for address in blue):
+            reason = f"the blue tasks respond, but the green tasks do not: {direct_failure}"
             return HookResult(name, False, reason, evidence)
         # The API shows new weights before the listener follows them, and a reply does not say who
         # sent it. That is harmless only if green has itself answered all that is asked.
-        if unanswered or not self.addresses.port or self.trial.requests or self.own:
+        if direct_failure or not self.addresses.port or self.trial.requests or self.own:
             self.clock.sleep(self.addresses.listener_seconds)
         url = self.addresses.test_url.rstrip("/")
         count = min(_MOST_REQUESTS, _REQUESTS_A_TASK * len(green))
-        path, socket = self.addresses.trial_path, self.addresses.websocket_path
+        path, websocket_path = self.addresses.trial_path, self.addresses.websocket_path
         replies = [self.probe.get(url + path) for _ in range(count)] if path else []
-        if socket:
-            many = 1 if path else count
-            replies += [self.probe.websocket(url + socket) for _ in range(many)]
+        if websocket_path:
+            connections = 1 if path else count
+            replies += [self.probe.websocket(url + websocket_path) for _ in range(connections)]
         evidence["replies"] = sorted({reply.text for reply in replies})
-        bad = [reply.text for reply in replies if not reply.ok]
-        if bad:
+        failures = [reply.text for reply in replies if not reply.ok]
+        if failures:
             return HookResult(
                 name,
                 False,
-                f"{len(bad)} of {len(replies)} test requests failed: {bad[0]}",
+                f"{len(failures)} of {len(replies)} test requests failed: {failures[0]}",
                 evidence,
             )
-        what = f"{count} requests" if path else f"{count} WebSocket connections"
-        included = " and a WebSocket connection" if path and socket else ""
-        fine = f"{len(green)} green tasks responded to {what}{included}."
+        summary = f"{count} requests" if path else f"{count} WebSocket connections"
+        suffix = " and a WebSocket connection" if path and websocket_path else ""
+        success_message = f"{len(green)} green tasks responded to {summary}{suffix}."
         if not self.trial.requests:
-            return HookResult(name, True, fine, evidence)
-        return self._bears_load(HookResult(name, True, fine, evidence), url + path)
+            return HookResult(name, True, success_message, evidence)
+        return self._run_load_test(HookResult(name, True, success_message, evidence), url + path)
 
-    def _unanswered(self, tasks: list[str]) -> str:
-        """Return the first trial request that fails at one of these tasks' own addresses, or empty.
-        A service may refuse all requests that bypass its load balancer, so compare with blue."""
-        at = self.addresses
-        trials = ((self.probe.get, at.trial_path), (self.probe.websocket, at.websocket_path))
-        for task, (ask, path) in itertools.product(tasks if at.port else (), trials):
-            if path and not (reply := ask(f"http://{task}:{at.port}{path}")).ok:
+    def _probe_tasks_directly(self, tasks: list[str]) -> str:
+        """Send the test requests to each task's own address, and return the first failure, if any.
+
+        A service may reject all requests that bypass its load balancer, so a failure on green
+        matters only if blue passes.
+        """
+        addresses = self.addresses
+        trials = (
+            (self.probe.get, addresses.trial_path),
+            (self.probe.websocket, addresses.websocket_path),
+        )
+        for task, (send, path) in itertools.product(tasks if addresses.port else (), trials):
+            if path and not (reply := send(f"http://{task}:{addresses.port}{path}")).ok:
                 return reply.text
         return ""
 
-    def _bears_load(self, check: HookResult, url: str) -> HookResult:
-        """Run the load test, and add its result to ``check``."""
-        asked = self.trial
-        seen = self.probe.load(url, asked.requests, asked.seconds)
-        said = (
-            f"{seen.total} requests in {asked.seconds} s: {len(seen.failed)} failed, p99 latency "
-            f"{seen.p99_ms:,} ms (limit {asked.p99_ms:,} ms)"
+    def _run_load_test(self, result: HookResult, url: str) -> HookResult:
+        """Run the load test and add it to ``result``, which fails on any error or a high p99
+        latency."""
+        config = self.trial
+        load = self.probe.load(url, config.requests, config.seconds)
+        summary = (
+            f"{load.total} requests in {config.seconds} s: {len(load.failed)} failed, p99 latency "
+            f"{load.p99_ms:,} ms (limit {config.p99_ms:,} ms)"
         )
-        why = f". {seen.failed[0]}" if seen.failed else ""
-        evidence = {**check.evidence, "load": {"failed": len(seen.failed), "p99Ms": seen.p99_ms}}
-        if seen.failed or seen.p99_ms > asked.p99_ms:
-            return replace(check, passed=False, reason=f"{said}{why}", evidence=evidence)
-        return replace(check, reason=f"{check.reason} {said}.", evidence=evidence)
+        first_failure = f". {load.failed[0]}" if load.failed else ""
+        evidence = {**result.evidence, "load": {"failed": len(load.failed), "p99Ms": load.p99_ms}}
+        if load.failed or load.p99_ms > config.p99_ms:
+            return replace(
+                result, passed=False, reason=f"{summary}{first_failure}", evidence=evidence
+            )
+        return replace(result, reason=f"{result.reason} {summary}.", evidence=evidence)
 
     def before_allow_traffic(self, deployment: str) -> HookResult:
         """Check that the cluster is still healthy, and that green runs the requested revision and
         image. Between two traffic steps of ECS, also run the team's own checks."""
-        seen = self.observer.wait_until_healthy(deployment)
-        check = _of_cluster("BeforeAllowTraffic", self.observer.advise(seen))
-        if not check.passed:
-            return check
-        wrong, digests = self._trouble_of_images(deployment)
-        check = replace(
-            check,
-            passed=not wrong,
-            reason=wrong or f"{check.reason} Green is running {', '.join(digests)}.",
-            evidence={**check.evidence, "images": digests},
+        health = self.observer.wait_until_healthy(deployment)
+        result = _build_health_result("BeforeAllowTraffic", self.observer.advise(health))
+        if not result.passed:
+            return result
+        problem, digests = self._check_green_images(deployment)
+        result = replace(
+            result,
+            passed=not problem,
+            reason=problem or f"{result.reason} Green is running {', '.join(digests)}.",
+            evidence={**result.evidence, "images": digests},
         )
-        return self._own_too(deployment, check, between_steps=True)
+        return self._add_custom_checks(deployment, result, between_steps=True)
 
-    def _own_too(
-        self, deployment: str, check: HookResult, *, between_steps: bool = False
+    def _add_custom_checks(
+        self, deployment: str, result: HookResult, *, between_steps: bool = False
     ) -> HookResult:
-        """Run the team's own checks if ``check`` has passed. ``between_steps``: only if green has a
-        part of the traffic."""
-        if self.own is None or not check.passed:
-            return check
-        described = self.deployments.describe(deployment)
-        if between_steps and not is_due(described, ()):
-            return check
-        return self.own.ask(described, check)
+        """If ``result`` has passed, run the user's ``[[checks]]`` and add their results to it.
 
-    def _hold(self, deployment: str) -> None:
+        With ``between_steps``, they run only while green has part of the traffic.
+        """
+        if self.own is None or not result.passed:
+            return result
+        details = self.deployments.describe(deployment)
+        if between_steps and not is_due(details, ()):
+            return result
+        return self.own.ask(details, result)
+
+    def _try_to_lock_quorum(self, deployment: str) -> None:
         """Lock as much of a quorum as possible. After a failed hook CodeDeploy stops green at
         once, and the votes that green took would be lost with it."""
         with contextlib.suppress(ChangeRefused):
             self.locks.lock_quorum(deployment)
 
-    def _trouble_of_green(self, deployment: str, seen: ClusterObservation) -> str:
-        green = _green(seen)
+    def _find_green_problem(self, deployment: str, cluster: ClusterObservation) -> str:
+        """Return why the green tasks aren't ready yet, or an empty string if they are."""
+        green = _list_green_nodes(cluster)
         ready = [node.address for node in green if node.ready]
-        if len(ready) < max(1, seen.desired):
-            return f"only {len(ready)} of {seen.desired} green tasks are running and healthy"
+        if len(ready) < max(1, cluster.desired):
+            return f"only {len(ready)} of {cluster.desired} green tasks are running and healthy"
         if not self.discovery.roster(deployment).steady:
             return "the green task set has not reached a steady state"
         for node in green:
@@ -241,8 +260,8 @@ class HookChecks:
         return ""
 
     def _wait_for_targets(self, green: frozenset[str]) -> frozenset[str]:
-        """The listener's healthy targets, once they are green's tasks or the settle deadline has
-        passed."""
+        """Wait until the test listener's healthy targets are exactly the green tasks, or the
+        deadline passes. Return the targets in either case."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
             targets = self.route.healthy_targets()
@@ -250,41 +269,46 @@ class HookChecks:
                 return targets
             self.clock.sleep(PAUSE)
 
-    def _trouble_of_images(self, deployment: str) -> tuple[str, list[str]]:
-        """What is wrong with the images that green runs, and their digests. Empty: nothing is
-        wrong."""
+    def _check_green_images(self, deployment: str) -> tuple[str, list[str]]:
+        """Check that the green tasks run the requested revision and image.
+
+        Returns the problem (empty if there is none) and the image digests that the tasks run.
+        """
         tasks = self.green.running(deployment)
         digests = sorted({task.digest for task in tasks})
         if not tasks:
             return "no green tasks are running", digests
-        asked = self.deployments.describe(deployment).revision
+        requested = self.deployments.describe(deployment).revision
         for task in tasks:
             revision = task.task_definition.rpartition(":")[2]
-            if asked is not None and revision != str(asked):
+            if requested is not None and revision != str(requested):
                 return (
-                    f"green is running revision {revision}, but revision {asked} was requested",
+                    f"green is running revision {revision}, but revision {requested} was requested",
                     digests,
                 )
         image = self.definitions.image(tasks[0].task_definition)
-        others = [digest for digest in digests if not self.images.runs(image, digest)]
+        wrong_digests = [digest for digest in digests if not self.images.runs(image, digest)]
         for task in tasks:
-            if task.digest in others:
-                seen = task.digest or "an image with an unknown digest"
+            if task.digest in wrong_digests:
+                actual = task.digest or "an image with an unknown digest"
                 return (
-                    f"task {task.task.rpartition('/')[2]} is running {seen} instead of {image}",
+                    f"task {task.task.rpartition('/')[2]} is running {actual} instead of {image}",
                     digests,
                 )
         return "", digests
 
 
-def _of_cluster(name: str, seen: HealthCheck) -> HookResult:
-    passed = seen.verdict.decision is Decision.PROCEED
-    return HookResult(name, passed, seen.verdict.sentence, _evidence(seen))
+def _build_health_result(hook_name: str, health: HealthCheck) -> HookResult:
+    """Convert a cluster health check to a hook result, which passes if it's safe to proceed."""
+    passed = health.verdict.decision is Decision.PROCEED
+    return HookResult(hook_name, passed, health.verdict.sentence, _serialize_evidence(health))
 
 
-def _evidence(seen: HealthCheck) -> dict[str, Any]:
-    return dict(to_json(seen.verdict.evidence))
+def _serialize_evidence(health: HealthCheck) -> dict[str, Any]:
+    """Return the facts behind a health verdict as JSON, for the evidence log."""
+    return dict(to_json(health.verdict.evidence))
 
 
-def _green(seen: ClusterObservation) -> list[Node]:
-    return [node for node in seen.nodes if node.colour is Colour.GREEN]
+def _list_green_nodes(cluster: ClusterObservation) -> list[Node]:
+    """Return the nodes that belong to the new (green) task set."""
+    return [node for node in cluster.nodes if node.colour is Colour.GREEN]

@@ -35,7 +35,7 @@ class HookInvocation:
 
     @classmethod
     def read(cls, event: Any) -> HookInvocation:
-        """Read the event of a hook. Raises ``ValueError`` if it is another event."""
+        """Parse CodeDeploy's hook event. Raises ``ValueError`` for any other event."""
         try:
             return cls(str(event["DeploymentId"]), str(event["LifecycleEventHookExecutionId"]))
         except (KeyError, TypeError):
@@ -45,7 +45,7 @@ class HookInvocation:
             ) from None
 
 
-def ask(
+def run_hook(
     name: str,
     invocation: HookInvocation,
     answers: HookAnswers,
@@ -64,50 +64,55 @@ def ask(
     first, so that the reason is readable as soon as the engine acts.
     """
     try:
-        found = retries.call(lambda: check(invocation.deployment))
+        result = retries.call(lambda: check(invocation.deployment))
     except Transient:
         raise
     except Exception as error:  # noqa: BLE001 # every failure has to become an answer
-        found = HookResult(name, False, f"{type(error).__name__}: {error}")
-    if found is None:
+        result = HookResult(name, False, f"{type(error).__name__}: {error}")
+    if result is None:
         return {"deployment": invocation.deployment, "answered": False}
-    kept = {ASKED: dict(invocation.asked)} if invocation.asked else {}
-    found = replace(found, evidence={**found.evidence, **kept, **at_step(invocation.green)})
-    answer(invocation, found, answers, evidence, retries)
-    return {"deployment": invocation.deployment, "answered": True, **to_json(found)}
+    options = {ASKED: dict(invocation.asked)} if invocation.asked else {}
+    result = replace(result, evidence={**result.evidence, **options, **at_step(invocation.green)})
+    send_result(invocation, result, answers, evidence, retries)
+    return {"deployment": invocation.deployment, "answered": True, **to_json(result)}
 
 
-def answer(
+def send_result(
     invocation: HookInvocation,
-    found: HookResult,
+    result: HookResult,
     answers: HookAnswers,
     evidence: Callable[[], Evidence],
     retries: RetryBudget,
 ) -> None:
-    """Log the evidence, then send the result. Raises ``Transient``, also if a pass would lose the
-    request's options: no later hook would then wait for an approval."""
-    logged = log(invocation.deployment, found, evidence, retries)
-    if not logged and found.passed and invocation.asked:
+    """Write a hook's result to the evidence log, then send it to CodeDeploy if that is waiting.
+
+    Raises ``Transient`` if the result can't be sent, or if a passing hook can't log the request's
+    options. Without those options, later hooks wouldn't wait for an approval.
+    """
+    logged = record_result(invocation.deployment, result, evidence, retries)
+    if not logged and result.passed and invocation.asked:
         raise Transient(
             f"could not write the options for {invocation.deployment} to the evidence log; try "
             "again"
         )
     if invocation.execution:
-        asked, of = invocation.execution, invocation.deployment
-        retries.call(lambda: answers.answer(of, asked, found.passed))
+        invocation_id, deployment = invocation.execution, invocation.deployment
+        retries.call(lambda: answers.answer(deployment, invocation_id, result.passed))
 
 
-def log(
-    deployment: str, found: HookResult, evidence: Callable[[], Evidence], retries: RetryBudget
+def record_result(
+    deployment: str, result: HookResult, evidence: Callable[[], Evidence], retries: RetryBudget
 ) -> bool:
-    """Log the evidence, and return whether that worked. Never raises, and retries for only half a
-    minute, because the result matters more."""
-    line = {"deployment": deployment, **to_json(found)}
-    logger.info("Hook %s", "passed" if found.passed else "failed", extra={"fields": line})
+    """Write a hook's result to the evidence log, and return whether that succeeded.
+
+    This never raises and retries only briefly, because sending the result matters more.
+    """
+    fields = {"deployment": deployment, **to_json(result)}
+    logger.info("Hook %s", "passed" if result.passed else "failed", extra={"fields": fields})
     try:
-        soon = min(retries.until, retries.clock.now() + _EVIDENCE_SECONDS)
-        kept = replace(retries, until=soon)
-        kept.call(lambda: evidence().write(deployment, found))
+        deadline = min(retries.until, retries.clock.now() + _EVIDENCE_SECONDS)
+        short_retries = replace(retries, until=deadline)
+        short_retries.call(lambda: evidence().write(deployment, result))
     except Exception as error:  # noqa: BLE001 # the answer must still be given
         logger.warning("Could not write to the evidence log: %s: %s", type(error).__name__, error)
         return False

@@ -40,16 +40,25 @@ _DAY = 86_400
 
 
 def may_make_a_node_due(event: Mapping[str, Any]) -> bool:
-    """Whether an event is worth a plan. After a task's event the votes must move first, and the end
-    of that execution is one."""
-    ended = event.get("source") == "aws.states"
-    return ended or event.get("source") == HEALTH or event.get("detail-type") == INSTANCE_CHANGED
+    """Return whether this EventBridge event calls for checking which nodes need replacing.
+
+    A task's state change doesn't, because the votes must move first. The end of the execution that
+    moves them triggers the check instead.
+    """
+    execution_ended = event.get("source") == "aws.states"
+    return (
+        execution_ended
+        or event.get("source") == HEALTH
+        or event.get("detail-type") == INSTANCE_CHANGED
+    )
 
 
-def deploy_again(plan: DuePlan) -> dict[str, object]:
-    """Return the request of blue/green: the revision that serves. The plan has waited for a freeze
-    or an approval for as long as it could. AWS won't wait for a firing alarm either, but a zone
-    rebalance can."""
+def build_redeploy_request(plan: DuePlan) -> dict[str, object]:
+    """Build the blue/green request that replaces nodes by redeploying the serving revision.
+
+    It skips freezes and approvals, because the plan has already waited for those as long as it
+    could. It also ignores firing alarms, unless it only rebalances zones, which can wait.
+    """
     return {
         "ignoreFiringAlarms": any(node.due is not Due.WRONG_ZONE for node in plan.nodes),
         "approval": False,
@@ -76,30 +85,41 @@ class Maintainer:
     clock: Clock
 
     def remember(self, event: Mapping[str, Any]) -> None:
-        """Store the event if it is a notice that may concern the cluster."""
+        """Store the event if it's an AWS Health retirement notice that may affect the cluster's
+        tasks."""
         if not (notice := read_retirement(event, self.home, self.clock.now())):
             return
         with contextlib.suppress(Exception):  # it must be stored; then it concerns all tasks
-            named = (one for one in self.tasks.placements() if task_id(one.task) in notice.tasks)
-            notice = replace(notice, itemised=tuple(sorted({one.service for one in named})))
+            affected = (
+                placement
+                for placement in self.tasks.placements()
+                if task_id(placement.task) in notice.tasks
+            )
+            notice = replace(
+                notice, itemised=tuple(sorted({placement.service for placement in affected}))
+            )
         self.notices.write(notice)
         self.notices.wait_until_readable()
 
     def run(
         self, facts: Facts, request: Callable[[DuePlan], Mapping[str, object]], *, busy: bool
     ) -> str:
-        """Replace the first due node, or report why it waits. Returns the name of the execution, if
-        one was started. ``request``: returns what the engine needs to deploy a service again."""
-        plan, last = self.plan(facts, busy=busy)
+        """Start a deployment for the nodes that are due for replacement, or report why it must
+        wait.
+
+        ``request`` builds the engine's part of the deployment request. Returns the new execution's
+        name, or an empty string if none was started.
+        """
+        plan, last_execution = self.plan(facts, busy=busy)
         if not plan.nodes:
             return ""
         name = ""
         if plan.rule is None:
-            given = json.dumps({**plan.description({}), **request(plan)})
-            name = self.deploys.start_after(last.name, DUE, given)
+            execution_input = json.dumps({**plan.description({}), **request(plan)})
+            name = self.deploys.start_after(last_execution.name, DUE, execution_input)
         elif (cause := plan.cause_to_report()) and not self.sent.was_sent(cause):
-            found = nodes_due(self.name, f"{due_text(plan.nodes)} {plan.why}")
-            self.notifier.notify(found)
+            notification = nodes_due(self.name, f"{due_text(plan.nodes)} {plan.why}")
+            self.notifier.notify(notification)
             self.sent.claim(cause)
         self.plans.write(plan)
         return name
@@ -107,29 +127,34 @@ class Maintainer:
     def plan(
         self, facts: Facts, *, busy: bool, held: bool = False, failing: bool = False
     ) -> tuple[DuePlan, LastExecution]:
-        """Read which nodes are due, and why they wait. If there are any, also the last
-        execution."""
+        """Work out which nodes are due for replacement, and whether anything delays that.
+
+        Returns the plan and the latest deploy execution, which is read only if a node is due.
+        """
         since = self.clock.now() - KEPT_SECONDS
-        notices = list(takewhile(lambda one: one.at > since, self.notices.newest_first(since)))
-        placements, given = self.tasks.placements(), self.configured()
-        if not (draft := plan_due(facts, placements, notices, given)).nodes:
+        notices = list(
+            takewhile(lambda notice: notice.at > since, self.notices.newest_first(since))
+        )
+        placements, circumstances = self.tasks.placements(), self.configured()
+        if not (draft := plan_due(facts, placements, notices, circumstances)).nodes:
             return draft, LastExecution()
-        last = self.deploys.last()
-        ended = last.stopped if last.name.startswith(f"{DUE}-") else None
-        given = replace(
-            given,
-            busy=busy or last.running or self.deploys.last("RUNNING").running,
-            held=held and not last.running,
+        last_execution = self.deploys.last()
+        ended_at = last_execution.stopped if last_execution.name.startswith(f"{DUE}-") else None
+        circumstances = replace(
+            circumstances,
+            busy=busy or last_execution.running or self.deploys.last("RUNNING").running,
+            held=held and not last_execution.running,
             failing=failing,
-            failed_at=None if last.succeeded else ended,
+            failed_at=None if last_execution.succeeded else ended_at,
         )
         if draft.nodes[0].due is Due.WRONG_ZONE:
-            tried = self.deploys.last_of(DUE, self.clock.now() - _DAY)
-            given = replace(given, replaced_at=tried.stopped)
-        return plan_due(facts, placements, notices, given), last
+            last_attempt = self.deploys.last_of(DUE, self.clock.now() - _DAY)
+            circumstances = replace(circumstances, replaced_at=last_attempt.stopped)
+        return plan_due(facts, placements, notices, circumstances), last_execution
 
     def why_hold_must_end(self) -> str:
-        """Say which nodes cannot wait for a held deployment any longer; empty: none."""
+        """Describe the nodes whose replacement is too urgent to wait for a held deployment, or
+        return an empty string if there are none."""
         plan = next(self.plans.newest_first(self.clock.now() - RECENT_SECONDS), None)
-        waits = plan and plan.rule is Rule.HELD and plan.is_recent(self.clock.now())
-        return due_text(plan.nodes).rstrip(".") if plan and waits and plan.is_urgent else ""
+        is_held = plan and plan.rule is Rule.HELD and plan.is_recent(self.clock.now())
+        return due_text(plan.nodes).rstrip(".") if plan and is_held and plan.is_urgent else ""

@@ -1,4 +1,4 @@
-"""Runs a team's own checks: paths, functions and metrics."""
+"""Runs the user's custom ``[[checks]]``: HTTP paths, Lambda functions and metrics."""
 
 from __future__ import annotations
 
@@ -61,40 +61,45 @@ class OwnChecks:
     probe: Probe
     clock: Clock
 
-    def ask(self, deployment: Deployment, so_far: HookResult) -> HookResult:
-        """Run the checks until one fails, and add their results to ``so_far``. Never raises.
+    def ask(self, deployment: Deployment, hook_result: HookResult) -> HookResult:
+        """Run the custom checks until one fails, and add their results to ``hook_result``. Never
+        raises.
 
         A deployment that ignores the alarms is a rollback, which no broken check may block.
         """
         if deployment.ignores_alarms:
-            return so_far
-        asked = event(self.service, self.family, self.test_url, deployment)
-        said: dict[str, Answer] = {}
+            return hook_result
+        payload = event(self.service, self.family, self.test_url, deployment)
+        answers: dict[str, Answer] = {}
         for check in self.checks:
-            said[check.name] = self._answer(check, asked)
-            if not said[check.name].ok:
+            answers[check.name] = self._run_with_retries(check, payload)
+            if not answers[check.name].ok:
                 break
-        return judged(so_far, said, green_percent(deployment))
+        return judged(hook_result, answers, green_percent(deployment))
 
-    def _answer(self, check: OwnCheck, asked: Mapping[str, Any]) -> Answer:
-        """Run one check, and retry it until it responds or its time is over."""
-        until = self.clock.now() + check.seconds
+    def _run_with_retries(self, check: OwnCheck, payload: Mapping[str, Any]) -> Answer:
+        """Run one check, retrying until it passes, fails or times out."""
+        deadline = self.clock.now() + check.seconds
         while True:
-            answer = self._try(check, asked, until - self.clock.now())
+            answer = self._run_once(check, payload, deadline - self.clock.now())
             now = self.clock.now()
-            if answer.ok is not None or now + _PAUSE >= until:
-                return counted(answer, check.seconds, late=now > until)
+            if answer.ok is not None or now + _PAUSE >= deadline:
+                return counted(answer, check.seconds, late=now > deadline)
             self.clock.sleep(_PAUSE)
 
-    def _try(self, check: OwnCheck, asked: Mapping[str, Any], seconds: float) -> Answer:
+    def _run_once(self, check: OwnCheck, payload: Mapping[str, Any], seconds: float) -> Answer:
+        """Invoke the check's Lambda function, or request its path from the test listener."""
         if check.function:
-            return self.functions.ask(check.function, asked, seconds)
-        seen = self.probe.status(self.test_url.rstrip("/") + check.path, seconds)
-        return read_status(seen.code, check.status, seen.text)
+            return self.functions.ask(check.function, payload, seconds)
+        response = self.probe.status(self.test_url.rstrip("/") + check.path, seconds)
+        return read_status(response.code, check.status, response.text)
 
 
 def votes_may_move(deployment: Deployment, evidence: Evidence) -> bool:
-    """Whether the metric checks allow the handover. Raises ``Transient``."""
+    """Return whether the metric checks have passed or don't apply, so the handover may start.
+
+    Raises ``Transient``.
+    """
     return not is_analysed(deployment) or has_passed(evidence.read(deployment.id))
 
 
@@ -111,50 +116,81 @@ class MetricAnalyzer:
     tasks: TaskDiscovery
     evidence: Evidence
 
-    def look(self, seen: DeploymentObservation) -> DeploymentObservation:
-        """Add the current result of the analysis to ``seen``. No response from AWS counts as no
-        data."""
-        if seen.deployment.progress is not Progress.RUNNING or not is_analysed(seen.deployment):
-            return seen
-        if has_passed(seen.checks):  # the votes may be moving
-            return replace(seen, analysis=None)
-        analysis = moved(seen.analysis or Analysis(seen.at), seen.deployment, seen.at, seen.waited)
+    def analyze(self, observation: DeploymentObservation) -> DeploymentObservation:
+        """Evaluate the metric checks, and return the observation with the updated analysis.
+
+        A new result is also written to the evidence log. If AWS doesn't respond, that counts as
+        missing data.
+        """
+        if observation.deployment.progress is not Progress.RUNNING or not is_analysed(
+            observation.deployment
+        ):
+            return observation
+        if has_passed(observation.checks):  # the votes may be moving
+            return replace(observation, analysis=None)
+        analysis = moved(
+            observation.analysis or Analysis(observation.at),
+            observation.deployment,
+            observation.at,
+            observation.waited,
+        )
         if analysis.shares and not analysis.is_over:
-            analysis = self._judged(analysis, seen)
-        if analysis.found is None or analysis.found in seen.checks:
-            return replace(seen, analysis=analysis)
+            analysis = self._evaluate_checks(analysis, observation)
+        if analysis.found is None or analysis.found in observation.checks:
+            return replace(observation, analysis=analysis)
         try:
-            self.evidence.write(seen.deployment.id, analysis.found)
+            self.evidence.write(observation.deployment.id, analysis.found)
         except Transient as error:  # the next poll tries again
             logger.warning("Could not write to the evidence log: %s", error)
-        checks = answers_that_count((*seen.checks, analysis.found))
-        return replace(seen, analysis=analysis, checks=checks)
+        checks = answers_that_count((*observation.checks, analysis.found))
+        return replace(observation, analysis=analysis, checks=checks)
 
-    def _judged(self, analysis: Analysis, seen: DeploymentObservation) -> Analysis:
-        series, unread = {}, ""
+    def _evaluate_checks(self, analysis: Analysis, observation: DeploymentObservation) -> Analysis:
+        """Read each check's metrics from CloudWatch, evaluate its condition, and update the
+        analysis."""
+        series, read_error = {}, ""
         try:
-            analysis = replace(analysis, colours=analysis.colours or self._colours(seen.cluster))
+            analysis = replace(
+                analysis,
+                colours=analysis.colours or self._find_dimensions_by_colour(observation.cluster),
+            )
             since = analysis.alone - BASELINE_SECONDS
             for check in self.checks:
-                series[check.name] = self.metrics.read(_wanted(check, analysis), since, seen.at)
+                series[check.name] = self.metrics.read(
+                    _resolve_metrics(check, analysis), since, observation.at
+                )
         except Transient as error:
-            unread = str(error)
-        said, good = {}, {}
+            read_error = str(error)
+        answers, good = {}, {}
         for check in self.checks:
-            asked = Comparison(check.name, check.holds, check.minutes)
-            its = series.get(check.name, {})
-            said[check.name], good[check.name] = judge(asked, its, analysis, seen.waited, unread)
-        return _concluded(replace(analysis, good=good), said)
+            comparison = Comparison(check.name, check.holds, check.minutes)
+            check_series = series.get(check.name, {})
+            answers[check.name], good[check.name] = judge(
+                comparison, check_series, analysis, observation.waited, read_error
+            )
+        return _combine_answers(replace(analysis, good=good), answers)
 
-    def _colours(self, cluster: ClusterObservation | None) -> dict[str, tuple[str, ...]]:
-        """The target groups change roles with each deployment, so only their targets tell which is
-        green's. Raises ``Transient``."""
-        colour_at = {node.address: node.colour for node in cluster.nodes} if cluster else {}
-        revisions = {colour_at.get(at): arn for at, arn in self.tasks.revisions().items()}
-        led = self.route.leads_to()
-        names = {one.group for one in led if Colour.GREEN in map(colour_at.get, one.healthy)}
+    def _find_dimensions_by_colour(
+        self, cluster: ClusterObservation | None
+    ) -> dict[str, tuple[str, ...]]:
+        """Map blue and green to their metric dimensions: target group, load balancer and revision
+        number.
+
+        The target groups swap roles with each deployment, so green's is identified by its targets.
+        Raises ``Transient``.
+        """
+        colour_by_address = {node.address: node.colour for node in cluster.nodes} if cluster else {}
+        revisions = {
+            colour_by_address.get(address): arn for address, arn in self.tasks.revisions().items()
+        }
+        routes = self.route.leads_to()
+        green_groups = {
+            route.group
+            for route in routes
+            if Colour.GREEN in map(colour_by_address.get, route.healthy)
+        }
         groups = {
-            Colour.GREEN if group.split("/")[1] in names else Colour.BLUE: group
+            Colour.GREEN if group.split("/")[1] in green_groups else Colour.BLUE: group
             for group in self.groups
         }
         if len(groups) != 2 or groups.keys() - revisions.keys():
@@ -167,26 +203,29 @@ class MetricAnalyzer:
         }
 
 
-def _wanted(check: OwnCheck, analysis: Analysis) -> dict[str, Metric]:
-    wanted = {}
+def _resolve_metrics(check: OwnCheck, analysis: Analysis) -> dict[str, Metric]:
+    """Map each name in the check's condition, such as ``green.errors``, to its CloudWatch
+    metric."""
+    metrics = {}
     for name in Condition(check.holds).names:
         colour, metric = name.split(".")
-        wanted[name] = parse_metric(check.metrics[metric]).of(analysis.colours[colour])
-    return wanted
+        metrics[name] = parse_metric(check.metrics[metric]).of(analysis.colours[colour])
+    return metrics
 
 
-def _concluded(analysis: Analysis, said: dict[str, Answer]) -> Analysis:
-    """Combine the checks: one failure fails, and a pass needs all. A pass is recorded once a
-    step."""
+def _combine_answers(analysis: Analysis, answers: dict[str, Answer]) -> Analysis:
+    """Return the analysis with the combined result of the metric checks at this traffic step.
+
+    It fails if any check failed, waits if any lacks data, and passes otherwise. A pass is recorded
+    only once per step.
+    """
     percent = analysis.shares[-1].percent
-    refused = {name: one for name, one in said.items() if one.ok is False}
-    if not refused:
+    failed = {name: answer for name, answer in answers.items() if answer.ok is False}
+    if not failed:
         if analysis.found and given_at(analysis.found, percent):
             return analysis
-        if open_ := [name for name, one in said.items() if one.ok is None]:
-            waits = (
-                f"waiting for metric data with {percent:g}% of traffic on green: {', '.join(open_)}"
-            )
-            return replace(analysis, waits=waits)
-    found = judged(HookResult(METRICS, True, ""), refused or said, percent)
-    return replace(analysis, found=found, waits="")
+        if pending := [name for name, answer in answers.items() if answer.ok is None]:
+            message = f"waiting for metric data with {percent:g}% of traffic on green: {', '.join(pending)}"
+            return replace(analysis, waits=message)
+    result = judged(HookResult(METRICS, True, ""), failed or answers, percent)
+    return replace(analysis, found=result, waits="")

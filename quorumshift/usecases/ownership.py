@@ -60,7 +60,7 @@ class Ownership:
             if state.claim.owns:
                 owner = self._read_as_owner(execution)
             else:
-                owner = self._update(lambda owner: self._take(owner, state))
+                owner = self._update_owner(lambda owner: self._take_ownership(owner, state))
             # The next states can't see a deployment that is still being created.
             while owner.creation.blocks(execution, self.clock.now()):
                 self.clock.sleep(PAUSE)
@@ -84,7 +84,9 @@ class Ownership:
         if not state.claim.owns:
             return
         work = Work(state.execution.id, until)
-        self._update(lambda owner: replace(require_ownership(owner, work.execution), steps=work))
+        self._update_owner(
+            lambda owner: replace(require_ownership(owner, work.execution), steps=work)
+        )
 
     def end_steps(self, state: DeployState, until: float = 0.0) -> None:
         """Record that the pre-deploy steps have ended, or will have by ``until``. If that fails,
@@ -93,12 +95,14 @@ class Ownership:
             return
         work = Work(state.execution.id, until)
 
-        def end(owner: Owner) -> Owner:
+        def set_end_time(owner: Owner) -> Owner:
+            """Update when the steps end, unless the record now describes another execution's
+            steps."""
             return replace(owner, steps=work) if owner.steps.execution == work.execution else owner
 
         retries = RetryBudget(self.clock, self.clock.now() + _RECORD_SECONDS)
         try:
-            retries.call(lambda: self._update(end))
+            retries.call(lambda: self._update_owner(set_end_time))
         except Transient as error:
             logger.warning("Could not record that the pre-deploy steps have ended: %s", error)
 
@@ -111,7 +115,7 @@ class Ownership:
         work = Work(execution.id, self.clock.now() + IN_FLIGHT_SECONDS)
         try:
             with _optional_for_rollback(state):
-                self._update(
+                self._update_owner(
                     lambda owner: replace(require_ownership(owner, execution.id), creation=work)
                 )
         except (StoppedForAnother, Transient):
@@ -124,7 +128,9 @@ class Ownership:
         if not state.claim.owns:
             return
 
-        def end(owner: Owner) -> Owner:
+        def mark_created(owner: Owner) -> Owner:
+            """Clear this execution's pending creation and, if it's the owner, note its
+            deployment."""
             if owner.creation.execution == state.execution.id:
                 owner = replace(owner, creation=Work())
             if owner.execution == state.execution.id:
@@ -132,7 +138,7 @@ class Ownership:
             return owner
 
         try:
-            self._update(end)
+            self._update_owner(mark_created)
         except Transient as error:
             logger.warning("Could not record that the deployment exists: %s", error)
 
@@ -152,7 +158,9 @@ class Ownership:
             return Claim(True, other, owner.steps.until)
         return Claim(owns=True)
 
-    def _take(self, owner: Owner, state: DeployState) -> Owner:
+    def _take_ownership(self, owner: Owner, state: DeployState) -> Owner:
+        """Return the owner record with this execution as the owner, or raise if it may not take
+        over."""
         execution, request = state.execution, state.request
         if owner.execution == execution.id:
             return owner
@@ -171,19 +179,23 @@ class Ownership:
         )
 
     def _read_as_owner(self, execution: str) -> Owner:
-        return require_ownership(_parse(self.table.get(_KEY).text), execution)
+        """Read the owner record. Raises ``StoppedForAnother`` if ``execution`` has been
+        replaced."""
+        return require_ownership(_parse_owner(self.table.get(_KEY).text), execution)
 
-    def _update(self, change: Callable[[Owner], Owner]) -> Owner:
-        """Apply ``change`` to the record. If another write comes first, decide again."""
+    def _update_owner(self, change: Callable[[Owner], Owner]) -> Owner:
+        """Apply ``change`` to the owner record with a conditional write, retrying after a
+        conflict."""
         for _ in range(_WRITE_ATTEMPTS):
             item = self.table.get(_KEY)
-            owner = change(_parse(item.text))
+            owner = change(_parse_owner(item.text))
             if self.table.put(_KEY, json.dumps(to_json(owner)), over=item.serial):
                 return owner
         raise Transient("several other executions are claiming the service; try again")
 
 
-def _parse(text: str) -> Owner:
+def _parse_owner(text: str) -> Owner:
+    """Parse the stored owner record. Empty text means that the service has no owner."""
     return from_partial_json(Owner, json.loads(text or "{}"))
 
 

@@ -44,10 +44,10 @@ from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.ports.tasks import AutoScaling
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.ending import Finalizer
-from quorumshift.usecases.hooks import HookInvocation, answer
+from quorumshift.usecases.hooks import HookInvocation, send_result
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
-from quorumshift.usecases.retries import RetryBudget, other_deployment
+from quorumshift.usecases.retries import RetryBudget, find_other_deployment
 from quorumshift.usecases.routing import RoutingCheck
 from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -96,40 +96,47 @@ class PeriodicReconciler:
     """Starts a deployment for the nodes that AWS is going to stop. Returns its execution's name."""
 
     def run(self) -> PeriodicResult:
-        """Observe, act, and notify the operator of the gaps that are left.
+        """Observe the service, repair what can be repaired, and alert the operator to the remaining
+        problems (*gaps*).
 
-        A gap counts if a second observation still shows it, and a failed action if a second try
-        fails too. Raises if the first observation fails; even then locks that are about to expire
-        are renewed.
+        A gap is reported only if a second observation confirms it, and a failed action only if it
+        fails twice. If the first observation fails, this renews any expiring locks and raises.
         """
-        missing = self.bootstrapper.ensure() if self.bootstrapper else ""
+        bootstrap_problem = self.bootstrapper.ensure() if self.bootstrapper else ""
         try:
             facts = self.observe()
         except Exception:
-            self._renew()
+            self._renew_expiring_locks()
             raise
         actions = decide(facts, self.policy)
-        if missing:  # it would report a lost quorum
-            actions = tuple(one for one in actions if one is not PeriodicAction.RECONCILE)
-        result = self._act(actions, facts)
+        if bootstrap_problem:  # it would report a lost quorum
+            actions = tuple(action for action in actions if action is not PeriodicAction.RECONCILE)
+        result = self._perform_actions(actions, facts)
         if result.gaps:
-            result, facts = self._confirm(result, facts)
-        why = self.bootstrapper and (missing or self.bootstrapper.report_loss(facts.cluster))
+            result, facts = self._confirm_gaps(result, facts)
+        no_cluster_reason = self.bootstrapper and (
+            bootstrap_problem or self.bootstrapper.report_loss(facts.cluster)
+        )
         # The bootstrap reports a cluster without members, and a handover a lost quorum.
-        reported = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if why else (QUORUM_LOST,)
-        gaps = (gap for gap in result.gaps if gap.code not in (*reported, MISROUTED))
+        reported_elsewhere = (
+            (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if no_cluster_reason else (QUORUM_LOST,)
+        )
+        gaps = (gap for gap in result.gaps if gap.code not in (*reported_elsewhere, MISROUTED))
         self.alerter.report_gaps(gaps, self.clock.now())
-        handed_on = why or facts.moving or PeriodicAction.RECONCILE in result.actions
-        if not handed_on and any(gap.code == QUORUM_LOST for gap in result.gaps):
+        is_handled = no_cluster_reason or facts.moving or PeriodicAction.RECONCILE in result.actions
+        if not is_handled and any(gap.code == QUORUM_LOST for gap in result.gaps):
             self.alerter.report_unreconciled(facts.cluster, "")
         for gap in result.gaps:
             if gap.code == MISROUTED:
                 self.alerter.report_misrouting(gap, facts.cluster)
-        if why:
-            return replace(result, failed=(*result.failed, f"bootstrap: {why}"))
-        return self._maintain(result, facts)
+        if no_cluster_reason:
+            return replace(result, failed=(*result.failed, f"bootstrap: {no_cluster_reason}"))
+        return self._run_maintenance(result, facts)
 
-    def _maintain(self, result: PeriodicResult, facts: PeriodicObservation) -> PeriodicResult:
+    def _run_maintenance(
+        self, result: PeriodicResult, facts: PeriodicObservation
+    ) -> PeriodicResult:
+        """Start replacing any nodes that AWS plans to stop, and add the outcome to ``result``."""
         if not self.maintain or facts.under_way:  # a deployment replaces every task anyway
             return result
         try:
@@ -141,75 +148,88 @@ class PeriodicReconciler:
         )
 
     def observe(self) -> PeriodicObservation:
-        """Observe everything that the periodic reconciler decides from. Raises ``Transient``."""
+        """Read the state of the cluster, our latest deployment, its handovers and auto scaling.
+
+        Raises ``Transient``.
+        """
         since = datetime.fromtimestamp(
             self.clock.now() - LONGEST_EXECUTION_SECONDS, UTC
         ).isoformat()
-        ours = self.history.newest_of_ours(since)
-        moving = bool(self.handovers.running())
+        latest = self.history.newest_of_ours(since)
+        handover_running = bool(self.handovers.running())
         suspended = self.scaling.suspended_for()
-        if ours is None:
+        if latest is None:
             other = self.deployments.active() or ""
-            seen = self.observer.observe(None)
-            return self._with_foreign(
+            cluster = self.observer.observe(None)
+            return self._add_external_deployment(
                 PeriodicObservation(
-                    seen, None, False, other, False, moving, suspended_for=suspended
+                    cluster, None, False, other, False, handover_running, suspended_for=suspended
                 )
             )
-        described = self.deployments.describe(ours.id)
-        running = described.progress is Progress.RUNNING
+        details = self.deployments.describe(latest.id)
+        running = details.progress is Progress.RUNNING
         active = None if running else self.deployments.active()
         other = ""
         if active is not None:
-            other = other_deployment(self.deployments, ours.id, described.undone_by)
-        undoing = active is not None and not other
-        over = self.followers.seconds_since_end(ours.execution)
-        by = self.clock.now() - GRACE_SECONDS
+            other = find_other_deployment(self.deployments, latest.id, details.undone_by)
+        rolling_back = active is not None and not other
+        seconds_since_end = self.followers.seconds_since_end(latest.execution)
+        grace_cutoff = self.clock.now() - GRACE_SECONDS
         facts = PeriodicObservation(
-            cluster=self.observer.observe(ours.id if running or undoing else None),
-            ours=described,
-            undoing=undoing,
+            cluster=self.observer.observe(latest.id if running or rolling_back else None),
+            ours=details,
+            undoing=rolling_back,
             other=other,
-            followed=over is None or over < GRACE_SECONDS,
-            moving=moving,
-            reverse_handovers=self.handovers.state(ours.id).ended,
-            unanswered_hook=self.handovers.unanswered(ours.id, by) if running else "",
+            followed=seconds_since_end is None or seconds_since_end < GRACE_SECONDS,
+            moving=handover_running,
+            reverse_handovers=self.handovers.state(latest.id).ended,
+            unanswered_hook=self.handovers.unanswered(latest.id, grace_cutoff) if running else "",
             suspended_for=suspended,
         )
-        return self._with_foreign(facts)
+        return self._add_external_deployment(facts)
 
-    def _with_foreign(self, facts: PeriodicObservation) -> PeriodicObservation:
-        """Add the other deployment, unless it has our mark, and only was not listed yet."""
+    def _add_external_deployment(self, facts: PeriodicObservation) -> PeriodicObservation:
+        """Add the details of an active deployment that quorumshift didn't start, if there is one.
+
+        A deployment doesn't count if it creates the service, or if it has our mark and just wasn't
+        listed yet.
+        """
         if not facts.other:
             return facts
-        described = self.deployments.brief(facts.other)
-        if described.undoes:
-            described = self.deployments.brief(described.undoes)
-        if described.revision is not None or described.founds:
+        details = self.deployments.brief(facts.other)
+        if details.undoes:
+            details = self.deployments.brief(details.undoes)
+        if details.revision is not None or details.creates_service:
             return facts
-        seen = self.observer.observe(described.id)
-        unguarded = needs_hooks(described, seen) and not self.evidence().read(described.id)
+        cluster = self.observer.observe(details.id)
+        unguarded = needs_hooks(details, cluster) and not self.evidence().read(details.id)
         return replace(
             facts,
-            cluster=seen,
-            reverse_handovers=self.handovers.state(described.id).ended,
-            foreign=described,
-            unguarded=described.id if unguarded else "",
+            cluster=cluster,
+            reverse_handovers=self.handovers.state(details.id).ended,
+            foreign=details,
+            unguarded=details.id if unguarded else "",
         )
 
-    def _act(self, actions: Iterable[PeriodicAction], facts: PeriodicObservation) -> PeriodicResult:
+    def _perform_actions(
+        self, actions: Iterable[PeriodicAction], facts: PeriodicObservation
+    ) -> PeriodicResult:
+        """Perform each action even if others fail, check the traffic routing, and collect the
+        results."""
         done, failed, messages = [], [], []
         gaps = list(gaps_of(facts, self.policy))
         for action in actions:
             try:
-                text = self._do(action, facts)
+                message = self._perform_action(action, facts)
             except Exception as error:  # noqa: BLE001 # it becomes a gap, and the next action runs
                 failed.append(f"{action.value}: {error}")
                 gaps.append(action_failed(action, str(error), facts.cluster))
                 continue
             done.append(action.value)
-            if text and self._is_new(f"{self._about(facts)}-{action.value}"):
-                messages.append(text)
+            if message and self._claim_notification(
+                f"{self._build_daily_key(facts)}-{action.value}"
+            ):
+                messages.append(message)
         try:
             if not facts.under_way and (problem := self.routing.find_problem(facts.cluster)):
                 gaps.append(problem)
@@ -217,10 +237,11 @@ class PeriodicReconciler:
             failed.append(f"traffic was not checked: {error}")
         return PeriodicResult(tuple(done), tuple(failed), tuple(messages), tuple(gaps))
 
-    def _confirm(
+    def _confirm_gaps(
         self, first: PeriodicResult, facts: PeriodicObservation
     ) -> tuple[PeriodicResult, PeriodicObservation]:
-        """Observe again, repeat what has failed, and keep the gaps that last."""
+        """Pause, observe again and retry the failed actions. Keep only the problems found both
+        times."""
         codes = {gap.code for gap in first.gaps}
         pause = min(self.policy.stabilisation_seconds, _LONGEST_PAUSE)
         if MISROUTED in codes:  # a rollback may have started that isn't listed yet
@@ -230,26 +251,31 @@ class PeriodicReconciler:
             facts = self.observe()
         except Transient:
             return first, facts
-        again = [one for one in decide(facts, self.policy) if failure_code(one) in codes]
-        second = self._act(again, facts)
+        to_retry = [
+            action for action in decide(facts, self.policy) if failure_code(action) in codes
+        ]
+        second = self._perform_actions(to_retry, facts)
         lasting = tuple(gap for gap in second.gaps if gap.code in codes)
         done, messages = first.actions + second.actions, first.messages + second.messages
         return PeriodicResult(done, first.failed + second.failed, messages, lasting), facts
 
-    def _is_new(self, cause: str) -> bool:
+    def _claim_notification(self, cause: str) -> bool:
+        """Record that the message for ``cause`` is being sent, and return ``False`` if it already
+        was."""
         try:
             return self.sent.claim(cause)
         except Transient:  # the action is done, so no later run would report it
             return True
 
-    def _renew(self) -> None:
-        seen = self.observer.observe(None)
-        if needs_renewal(seen, self.policy):
+    def _renew_expiring_locks(self) -> None:
+        """Renew the voters' locks if they're about to expire, ignoring a refusal from ECS."""
+        cluster = self.observer.observe(None)
+        if needs_renewal(cluster, self.policy):
             with contextlib.suppress(ChangeRefused):
-                self.locks.renew(seen)
+                self.locks.renew(cluster)
 
-    def _do(self, action: PeriodicAction, facts: PeriodicObservation) -> str:
-        """Do one action. Returns a message for the operator; empty: there is none."""
+    def _perform_action(self, action: PeriodicAction, facts: PeriodicObservation) -> str:
+        """Perform one repair action, and return a message for the operator or an empty string."""
         deployment = facts.deployment
         if action is PeriodicAction.LOCK_QUORUM:
             self.locks.step_towards_quorum(facts.cluster)
@@ -257,10 +283,10 @@ class PeriodicReconciler:
             self.locks.renew(facts.cluster)
         elif action is PeriodicAction.ANSWER:
             reason = "the handover ended without reporting a result"
-            check = HookResult(HANDOVER_STAGE, False, reason)
-            once = RetryBudget(self.clock, self.clock.now())
+            failure = HookResult(HANDOVER_STAGE, False, reason)
+            no_retries = RetryBudget(self.clock, self.clock.now())
             hook = HookInvocation(deployment, facts.unanswered_hook)
-            answer(hook, check, self.answers, self.evidence, once)
+            send_result(hook, failure, self.answers, self.evidence, no_retries)
             return (
                 f"Marked the {HANDOVER_STAGE} hook of deployment {deployment} as Failed because "
                 f"{reason}."
@@ -285,39 +311,44 @@ class PeriodicReconciler:
                 f"The votes that deployment {deployment} transferred are being moved back to blue."
             )
         elif action is PeriodicAction.RECONCILE:
-            found = self.reconciler.reconcile()
-            if found.blocked:
-                raise ChangeRefused(found.reason)
+            result = self.reconciler.reconcile()
+            if result.blocked:
+                raise ChangeRefused(result.reason)
         elif action is PeriodicAction.RELEASE:
-            self._release(facts)
+            self._release_unneeded_locks(facts)
         elif action is PeriodicAction.FINISH_REPLACEMENT:
             return self._finish_replacement(facts.cluster)
         elif action is PeriodicAction.CLEAN_UP:
             return self._clean_up(facts.suspended_for or deployment)
         return ""
 
-    def _release(self, facts: PeriodicObservation) -> None:
+    def _release_unneeded_locks(self, facts: PeriodicObservation) -> None:
         """Release locks that protect no vote, unless votes are being moved or a deployment has
         begun since the observation."""
         if self.handovers.running() or (not facts.under_way and self.deployments.active()):
             return
         self.locks.release(locks_to_release(facts, self.policy))
 
-    def _finish_replacement(self, seen: ClusterObservation) -> str:
-        """Finish a replacement whose command has died. Returns a message if the node stays."""
-        late = self.replacer.finish_if_over(seen, self.policy) is ReplacementProgress.LATE
-        return replacement_given_up(seen) if late else ""
+    def _finish_replacement(self, cluster: ClusterObservation) -> str:
+        """Finish a node replacement that an interrupted ``quorumshift replace`` left behind.
+
+        Returns a message for the operator if the replacement timed out.
+        """
+        timed_out = self.replacer.finish_if_over(cluster, self.policy) is ReplacementProgress.LATE
+        return replacement_given_up(cluster) if timed_out else ""
 
     def _clean_up(self, deployment: str) -> str:
-        kept = self.finalizer.clean_up(deployment)
+        """Resume auto scaling and release the locks after a deployment. Return a message about
+        it."""
+        lock_note = self.finalizer.clean_up(deployment)
         text = f"Auto scaling was still suspended after deployment {deployment} ended"
-        return f"{text}, and has now been resumed." + (f" {kept}." if kept else "")
+        return f"{text}, and has now been resumed." + (f" {lock_note}." if lock_note else "")
 
-    def _about(self, facts: PeriodicObservation) -> str:
-        """What a message is about, and the day, so that the operator is notified once a day while
-        it lasts."""
-        about = facts.deployment or "votes"
-        return f"{about}-{datetime.fromtimestamp(self.clock.now(), UTC):%Y-%m-%d}"
+    def _build_daily_key(self, facts: PeriodicObservation) -> str:
+        """Build a deduplication key from the deployment and the date, to send a message once a
+        day."""
+        subject = facts.deployment or "votes"
+        return f"{subject}-{datetime.fromtimestamp(self.clock.now(), UTC):%Y-%m-%d}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -328,21 +359,22 @@ class Alerter:
     notifier: Notifier
     sent: SentMessages
 
-    def report_unreconciled(self, seen: ClusterObservation | None, reason: str) -> None:
-        """Notify the operator that the votes cannot be moved; of the same lost quorum once a day.
+    def report_unreconciled(self, cluster: ClusterObservation | None, reason: str) -> None:
+        """Notify the operator that the voters can't be updated to match the running tasks.
 
-        ``seen``: the last observation, if there was one. ``reason``: why nothing more can be done.
+        If ``cluster``, the last observation, shows a lost quorum, report that instead, once a day.
         """
-        lost = find_lost_quorum(seen) if seen else None
-        if seen is None or lost is None:
+        lost_quorum = find_lost_quorum(cluster) if cluster else None
+        if cluster is None or lost_quorum is None:
             notice = unreconciled(self.service, reason)
             self.notifier.notify(notice)
             return
-        cause = f"lost-quorum-{fingerprint(seen, SAME_PROBLEM_SECONDS)}"
-        self.notify_once(cause, quorum_lost(self.service, lost))
+        cause = f"lost-quorum-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}"
+        self.notify_once(cause, quorum_lost(self.service, lost_quorum))
 
     def report_misrouting(self, problem: Gap, cluster: ClusterObservation) -> None:
-        """Notify the operator once a day, and again if the nodes change, because the fix may."""
+        """Report misrouted traffic once a day, and again if the nodes change, since the fix may
+        differ."""
         cause = f"{problem.code}-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}"
         self.notify_once(cause, misrouted(self.service, problem.cause, problem.fix))
 
@@ -353,8 +385,11 @@ class Alerter:
             self.sent.claim(cause)  # only now, so that a message that failed is sent again
 
     def report_gaps(self, gaps: Iterable[Gap], now: float) -> None:
-        """Notify the operator of each gap once a day. If the record of sent messages is
-        unavailable, as it may be for the same reason, every call notifies."""
+        """Notify the operator of each gap in the quorum's protection, at most once a day.
+
+        If the record of sent messages is unavailable, perhaps in the same outage, every call
+        notifies.
+        """
         causes = {f"{gap.code}-{now // SAME_PROBLEM_SECONDS:.0f}": gap for gap in gaps}
         with contextlib.suppress(Exception):
             causes = {cause: gap for cause, gap in causes.items() if not self.sent.was_sent(cause)}

@@ -69,8 +69,11 @@ class PreDeploySteps:
         return passed | messages
 
     def _require_command_states(self, state: DeployState) -> None:
-        """An execution that started before a stack update could skip a new command step. Only
-        executions of older state machines get this far without a claim."""
+        """Raise ``DeploymentRefused`` if there are command steps that this execution can't run.
+
+        An execution that started before a stack update could skip a new command step. Only
+        executions of older state machines get this far without a claim.
+        """
         has_commands = any(step.command for step in self.steps)
         if has_commands and not (state.command_step and state.claim.owns):
             raise DeploymentRefused(
@@ -79,13 +82,17 @@ class PreDeploySteps:
             )
 
     def _require_deployable(self, state: DeployState) -> None:
-        """Don't run a migration for a deployment that would be rejected or rolled back at once."""
+        """Raise if another deployment, a handover or a firing alarm would block this deployment.
+
+        This avoids running a migration for a deployment that would be rejected or rolled back at
+        once.
+        """
         if other := self.deployments.active():
             raise DeploymentActive(
                 f"deployment {other} is in progress; wait for it to finish or stop it, then deploy "
                 "again"
             )
-        self.preflight.wait_until_votes_rest(
+        self.preflight.wait_for_handovers(
             state.execution.id, state.execution.start_time, supersedes=state.supersedes_handover
         )
         for alarm in self.alarms.describe():
@@ -96,13 +103,21 @@ class PreDeploySteps:
                 )
 
     def _run_step(self, step: OwnCheck, event: Mapping[str, Any], state: DeployState) -> str:
-        invoked = self.clock.now()
-        deadline = invoked + step.seconds
+        """Invoke the step's Lambda function and return its message, or raise ``PreDeployFailed``.
+
+        The call is retried only if the function never started, so that a migration doesn't run
+        twice.
+        """
+        invoked_at = self.clock.now()
+        deadline = invoked_at + step.seconds
         answer = self.functions.ask(step.function, event, step.seconds)
-        while answer.never_started and (left := deadline - self.clock.now() - _RETRY_SECONDS) > 0:
+        while (
+            answer.never_started
+            and (seconds_left := deadline - self.clock.now() - _RETRY_SECONDS) > 0
+        ):
             self.clock.sleep(_RETRY_SECONDS)
-            invoked = self.clock.now()
-            answer = self.functions.ask(step.function, event, left)
+            invoked_at = self.clock.now()
+            answer = self.functions.ask(step.function, event, seconds_left)
         if answer.ok:
             return answer.reason
         problem = f"failed: {answer.reason or 'it returned no reason'}"
@@ -110,7 +125,7 @@ class PreDeploySteps:
             if self.clock.now() >= deadline:
                 problem = f"timed out after {step.seconds} s"
             problem = f"{without_retry_hint(problem)}, and {step.function} may still be running"
-            self.ownership.end_steps(state, until=invoked + LAMBDA_LIMIT_SECONDS)
+            self.ownership.end_steps(state, until=invoked_at + LAMBDA_LIMIT_SECONDS)
         else:
             self.ownership.end_steps(state)
         raise PreDeployFailed(f'pre-deploy step "{step.name}" {problem}')

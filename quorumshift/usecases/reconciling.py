@@ -61,40 +61,45 @@ class Reconciler:
     bootstrapper: Bootstrapper | None = None
 
     def reconcile(self) -> Reconciled:
-        """Start an execution of ``handover`` if a vote is not where a task is. Without a quorum the
-        execution waits for it to come back, and otherwise notifies the operator."""
+        """Start a handover if the voters don't match the running tasks and no deployment is active.
+
+        If the quorum is lost, the handover waits for it to return, and notifies the operator if it
+        doesn't.
+        """
         if self.bootstrapper:
-            if missing := self.bootstrapper.ensure():
-                return Reconciled("", missing)
+            if bootstrap_problem := self.bootstrapper.ensure():
+                return Reconciled("", bootstrap_problem)
             if not self.policy.reconcile:  # task events come only for the bootstrap
                 return Reconciled(
                     "", "raft.reconcile is false, and the cluster is already bootstrapped"
                 )
-        if busy := self.handover.busy():
-            return Reconciled("", votes_belong_to(busy))
+        if active := self.handover.find_active_deployment():
+            return Reconciled("", votes_belong_to(active))
         state = self.handover.observe(None)
-        if self.bootstrapper and (lost := self.bootstrapper.report_loss(state.cluster)):
-            return Reconciled("", lost)
+        if self.bootstrapper and (loss_reason := self.bootstrapper.report_loss(state.cluster)):
+            return Reconciled("", loss_reason)
         # Imported late: the watchdog and most periodic runs never plan.
         from quorumshift.domain.handover.iteration import next_iteration
 
-        found = next_iteration(
+        iteration = next_iteration(
             state, Colour.BLUE, None, None, self.capabilities, self.policy, between_deployments=True
         )
-        if found.decision is IterationDecision.DONE:
-            return Reconciled("", found.reason)
-        if found.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(state.cluster):
-            alarming = bool(voters_without_task(state.cluster) or state.cluster.unsupported)
-            return Reconciled("", found.reason, alarming=alarming, blocked=True)
+        if iteration.decision is IterationDecision.DONE:
+            return Reconciled("", iteration.reason)
+        if iteration.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(state.cluster):
+            alarming = bool(list_voters_without_task(state.cluster) or state.cluster.unsupported)
+            return Reconciled("", iteration.reason, alarming=alarming, blocked=True)
         if self.handovers.running():
             return Reconciled("", "another execution is already updating the voters")
-        troubled = found.problem_since is not None
-        cause = fingerprint(state.cluster, SAME_PROBLEM_SECONDS if troubled else SAME_CAUSE_SECONDS)
-        return Reconciled(self.handovers.reconcile(cause), found.reason)
+        has_problem = iteration.problem_since is not None
+        cause = fingerprint(
+            state.cluster, SAME_PROBLEM_SECONDS if has_problem else SAME_CAUSE_SECONDS
+        )
+        return Reconciled(self.handovers.reconcile(cause), iteration.reason)
 
 
-def voters_without_task(cluster: ClusterObservation) -> tuple[str, ...]:
-    """Addresses of the voters whose task has stopped."""
+def list_voters_without_task(cluster: ClusterObservation) -> tuple[str, ...]:
+    """Return the addresses of the voters whose task has stopped."""
     return tuple(node.address for node in cluster.voters if node.task is None)
 
 
@@ -105,27 +110,31 @@ class HandoverResumer:
     deployments: DeploymentReader
     handovers: Handovers
 
-    def after(self, ended: EndedHandover, hook: HookInvocation) -> Recovery:
-        """Resume the handover if that makes sense, and return what was decided.
+    def try_to_resume(self, ended: EndedHandover, hook: HookInvocation) -> Recovery:
+        """Resume an interrupted handover if appropriate, and return what was decided.
 
-        If CodeDeploy waits for a result it must get one, so every error here ends in ``ANSWER``.
-        Raises only if nobody waits.
+        If CodeDeploy is waiting for the hook, any error returns ``Recovery.ANSWER``, which tells
+        the caller to fail the hook. Otherwise, the error is raised.
         """
         try:
-            return self._after(ended, hook)
+            return self._decide_and_resume(ended, hook)
         except Exception as error:
             if not hook.execution:
                 raise
             logger.error("Could not resume the handover: %s: %s", type(error).__name__, error)
             return Recovery.ANSWER
 
-    def _after(self, ended: EndedHandover, hook: HookInvocation) -> Recovery:
+    def _decide_and_resume(self, ended: EndedHandover, hook: HookInvocation) -> Recovery:
+        """Decide how to recover from an ended handover, and resume it if that's the decision.
+
+        If it can't be resumed, decide again as though it had failed instead of being stopped.
+        """
         deployment = self.deployments.describe(hook.deployment) if hook.execution else None
-        found = recovery_of(ended, deployment, LONGEST_SECONDS)
-        if found is not Recovery.RESUME:
-            return found
+        decision = recovery_of(ended, deployment, LONGEST_SECONDS)
+        if decision is not Recovery.RESUME:
+            return decision
         if self.handovers.resume(hook.deployment, ended.execution):
-            return found
+            return decision
         return recovery_of(replace(ended, stopped=False), deployment, LONGEST_SECONDS)
 
 
@@ -142,43 +151,47 @@ class NodeReplacer:
     scaling: AutoScaling
 
     def begin(self, replacement: Replacement) -> None:
-        """Raise the desired count by one, and have the node leave. Idempotent.
+        """Start replacing a node: record it, suspend auto scaling, and raise the desired count by
+        one.
 
-        The record comes first: with it the periodic reconciler puts everything back, whatever
-        happens next.
+        This is idempotent. The record comes first, so that the periodic reconciler can undo the
+        rest after a crash.
         """
         self.size.remember(replacement)
         self.scaling.suspend(scaling_name(replacement))
         self.size.change(replacement.tasks, replacement.tasks + 1)
 
     def follow(
-        self, ours: Replacement, seen: ClusterObservation, policy: Policy
+        self, replacement: Replacement, cluster: ClusterObservation, policy: Policy
     ) -> ReplacementProgress | None:
-        """Like :meth:`finish_if_over`, for whoever has begun ``ours``.
+        """Return the progress of the replacement that the caller began, and finish it if it's over.
 
         A missing record does not mean that the node has left: ECS may not show it yet, or the
         periodic reconciler has given up. Then the task alone shows the progress.
         """
-        if seen.replacement and seen.replacement.task == ours.task:
-            return self.finish_if_over(seen, policy)
-        return progress_of(ours, replace(seen, replacement=ours), policy)
+        if cluster.replacement and cluster.replacement.task == replacement.task:
+            return self.finish_if_over(cluster, policy)
+        return progress_of(replacement, replace(cluster, replacement=replacement), policy)
 
     def finish_if_over(
-        self, seen: ClusterObservation, policy: Policy
+        self, cluster: ClusterObservation, policy: Policy
     ) -> ReplacementProgress | None:
-        """Finish the replacement if the node has left, or if it took too long. Returns
-        its progress; ``None``: no node is replaced."""
-        found = seen.replacement
-        if found is None:
+        """Restore the desired count and auto scaling once the node has left or the replacement has
+        timed out.
+
+        Returns the replacement's progress, or ``None`` if no node is being replaced.
+        """
+        replacement = cluster.replacement
+        if replacement is None:
             return None
-        progress = progress_of(found, seen, policy)
+        progress = progress_of(replacement, cluster, policy)
         if progress is not ReplacementProgress.MOVING:
             # The count first: then ECS itself stops the task that is not locked, and starts none.
-            self.size.change(found.tasks + 1, found.tasks)
-            if progress is ReplacementProgress.LEFT and leaving_node(seen) is not None:
-                self.size.stop(found.task, "replaced by the operator (quorumshift replace)")
-            self.scaling.resume(scaling_name(found))
-            self.size.forget(found)
+            self.size.change(replacement.tasks + 1, replacement.tasks)
+            if progress is ReplacementProgress.LEFT and leaving_node(cluster) is not None:
+                self.size.stop(replacement.task, "replaced by the operator (quorumshift replace)")
+            self.scaling.resume(scaling_name(replacement))
+            self.size.forget(replacement)
         return progress
 
 

@@ -26,7 +26,7 @@ from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.observer import PAUSE, Observer, retry_until
 from quorumshift.usecases.reconciling import Reconciler
 
-_TO_FINISH = 30.0
+_AFTER_RESTORE_SECONDS = 30.0
 """Seconds reserved after a restore, to check that the member leads and have the others join."""
 
 
@@ -49,81 +49,89 @@ class QuorumRecovery:
     """The location of the snapshot to restore; empty: the newest."""
 
     def plan(self) -> RecoveryPlan:
-        """Observe and plan, without a change. Raises ``Transient`` if AWS does not answer.
+        """Plan how to recover the quorum, without changing anything. Raises ``Transient``.
 
         ECS keeps replacing tasks that cannot join, and a new task is unreachable for a moment. So
         this polls until all answer, or the deadline passes.
         """
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
-            found = self._plan_once()
-            if not found.starting or self.clock.now() >= deadline:
-                return found
+            plan = self._plan_once()
+            if not plan.starting or self.clock.now() >= deadline:
+                return plan
             self.clock.sleep(PAUSE)
 
     def _plan_once(self) -> RecoveryPlan:
-        seen = self.observer.observe(None)
-        found = self._plan_from_data(seen)
-        if self.bootstrapper is None or not found.all_lost:
-            return found
-        saved = found.snapshot or (self.snapshots and self.snapshots.newest())
-        return self.bootstrapper.plan(found, seen, has_snapshot=bool(saved))
+        """Observe the cluster and plan its recovery. If every voter is lost, consider bootstrapping
+        anew."""
+        cluster = self.observer.observe(None)
+        plan = self._plan_from_data(cluster)
+        if self.bootstrapper is None or not plan.all_lost:
+            return plan
+        snapshot = plan.snapshot or (self.snapshots and self.snapshots.newest())
+        return self.bootstrapper.plan(plan, cluster, has_snapshot=bool(snapshot))
 
-    def _plan_from_data(self, seen: ClusterObservation) -> RecoveryPlan:
+    def _plan_from_data(self, cluster: ClusterObservation) -> RecoveryPlan:
         """Plan the recovery from a voter's data or from a snapshot."""
         if self.restart is None:
-            return plan_recovery(seen, None)
-        running = [node.address for node in seen.nodes if node.task or node.stopping]
+            return plan_recovery(cluster, None)
+        running = [node.address for node in cluster.nodes if node.task or node.stopping]
         data = self.restart.have_data(running)
-        found = plan_recovery(seen, data)
+        plan = plan_recovery(cluster, data)
         if self.snapshots is None:
-            return found
-        if not found.all_lost:
-            return replace(found, can_be_saved=found.decision is RecoveryDecision.RESTART)
+            return plan
+        if not plan.all_lost:
+            return replace(plan, can_be_saved=plan.decision is RecoveryDecision.RESTART)
         if self.chosen:
             by_location = {saved.location: saved for saved in self.snapshots.newest_first()}
-            return plan_restore(found, seen, data, by_location.get(self.chosen))
-        return plan_restore(found, seen, data, self.snapshots.newest())
+            return plan_restore(plan, cluster, data, by_location.get(self.chosen))
+        return plan_restore(plan, cluster, data, self.snapshots.newest())
 
     def recover(self, way: str, seconds: float) -> Recovered:
-        """Recover by ``way``, if two observations, a stabilisation time apart, both lead to it.
-        Then have the other tasks join.
+        """Carry out the recovery that the operator agreed to, then have the other tasks join.
 
-        ``way``: see ``RecoveryPlan.way``. ``seconds``: how long the caller may still run; a restore
-        gets what is left of them.
+        ``way`` identifies the agreed plan (``RecoveryPlan.way``). Nothing changes unless two
+        observations, a stabilisation period apart, both lead to that plan. ``seconds`` is the
+        caller's remaining time, which limits a restore.
 
         Raises ``ChangeRefused`` if the task refuses, ``SnapshotFailed``, and ``Transient`` if the
-        task does not answer, or does not lead in time.
+        task doesn't respond or become the leader in time.
         """
-        restored_by = self.clock.now() + seconds - _TO_FINISH
-        first = self.plan()
-        if not way or first.way != way:
-            return Recovered(first)
+        restore_deadline = self.clock.now() + seconds - _AFTER_RESTORE_SECONDS
+        first_plan = self.plan()
+        if not way or first_plan.way != way:
+            return Recovered(first_plan)
         self.clock.sleep(self.policy.stabilisation_seconds)
-        second = self.plan()
-        if second.way != way:
-            return Recovered(second)
-        if self.bootstrapper and second.decision is RecoveryDecision.BOOTSTRAP:
-            self.bootstrapper.start_over(second)
+        second_plan = self.plan()
+        if second_plan.way != way:
+            return Recovered(second_plan)
+        if self.bootstrapper and second_plan.decision is RecoveryDecision.BOOTSTRAP:
+            self.bootstrapper.start_over(second_plan)
         elif self.restart:
-            self._start_alone(self.restart, second, restored_by)
+            self._start_single_node_cluster(self.restart, second_plan, restore_deadline)
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         joining = retry_until(self.reconciler.reconcile, self.clock, deadline)
-        return Recovered(second, done=True, next=joining.reason)
+        return Recovered(second_plan, done=True, next=joining.reason)
 
-    def _start_alone(self, restart: MemberRestart, plan: RecoveryPlan, restored_by: float) -> None:
+    def _start_single_node_cluster(
+        self, restart: MemberRestart, plan: RecoveryPlan, restore_deadline: float
+    ) -> None:
+        """Restart the chosen node as the only voter, from its own data or a snapshot, and wait for
+        it."""
         if plan.snapshot is None:
             restart.restart_alone(plan.address, plan.raft_id)
         elif self.snapshots is not None:
-            pieces = self.snapshots.read(plan.snapshot.location)
-            left = restored_by - self.clock.now()
-            restart.restore(plan.address, plan.snapshot.size, pieces, left)
+            chunks = self.snapshots.read(plan.snapshot.location)
+            seconds_left = restore_deadline - self.clock.now()
+            restart.restore(plan.address, plan.snapshot.size, chunks, seconds_left)
         # A second call of the function would find a quorum, and do nothing. So wait for AWS here.
-        self._wait_until_alone(plan)
+        self._wait_until_only_voter(plan)
 
-    def _wait_until_alone(self, plan: RecoveryPlan) -> None:
+    def _wait_until_only_voter(self, plan: RecoveryPlan) -> None:
+        """Wait until the restarted node is the only voter. Raises ``Transient`` after the
+        deadline."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
-        while not _is_alone(
+        while not _is_only_voter(
             retry_until(lambda: self.observer.observe(None), self.clock, deadline), plan.address
         ):
             if self.clock.now() >= deadline:
@@ -134,9 +142,10 @@ class QuorumRecovery:
             self.clock.sleep(PAUSE)
 
 
-def _is_alone(seen: ClusterObservation, address: str) -> bool:
-    confirmed = seen.membership is Membership.CONFIRMED
-    return confirmed and [node.address for node in seen.voters] == [address]
+def _is_only_voter(cluster: ClusterObservation, address: str) -> bool:
+    """Return whether the confirmed member list has ``address`` as its only voter."""
+    confirmed = cluster.membership is Membership.CONFIRMED
+    return confirmed and [node.address for node in cluster.voters] == [address]
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,18 +158,20 @@ class Snapshots:
     policy: Policy
 
     def save(self, name: str, seconds: float, address: str = "") -> tuple[str, int]:
-        """Save a snapshot within ``seconds``: of the leader, whose data is the latest, or of the
-        voter at ``address`` if nobody can lead.
+        """Save a snapshot within ``seconds``, and return its location and its size in bytes.
 
-        Returns its location, and its size in bytes. Raises ``SnapshotFailed`` and ``Transient``;
-        then nothing is saved.
+        The snapshot comes from the voter at ``address`` or, by default, from the leader, which has
+        the latest data. Nothing is saved if this raises ``SnapshotFailed`` or ``Transient``.
         """
-        seen = self.observer.observe(None)
+        cluster = self.observer.observe(None)
         if address:
-            whose = next((node for node in seen.voters if node.address == address), None)
-            missing = f"{address} is not a voter in the Raft cluster"
+            voter = next((node for node in cluster.voters if node.address == address), None)
+            problem = f"{address} is not a voter in the Raft cluster"
         else:
-            whose, missing = health_of(seen, self.policy).leader, "the Raft cluster has no leader"
-        if whose is None:
-            raise Transient(f"no snapshot was saved, because {missing}")
-        return self.store.save(name, self.source.snapshot(whose.address, seconds))
+            voter, problem = (
+                health_of(cluster, self.policy).leader,
+                "the Raft cluster has no leader",
+            )
+        if voter is None:
+            raise Transient(f"no snapshot was saved, because {problem}")
+        return self.store.save(name, self.source.snapshot(voter.address, seconds))

@@ -43,8 +43,8 @@ class RetryBudget:
         """Return the budget that ends shortly before the Lambda invocation of ``context`` times
         out. Without such a context there is one try."""
         remaining = getattr(context, "get_remaining_time_in_millis", None)
-        left = remaining() / 1000 - RESERVE_SECONDS if remaining else 0.0
-        return cls(clock, clock.now() + left)
+        seconds_left = remaining() / 1000 - RESERVE_SECONDS if remaining else 0.0
+        return cls(clock, clock.now() + seconds_left)
 
     def call(self, action: Callable[[], T]) -> T:
         """Call ``action`` until it does not raise ``Transient``; return its result. When the time
@@ -59,7 +59,7 @@ class RetryBudget:
                 self.clock.sleep(PAUSE_SECONDS)
 
 
-def describe_asked(deployments: DeploymentReader, deployment: str) -> Deployment:
+def describe_hook_deployment(deployments: DeploymentReader, deployment: str) -> Deployment:
     """Describe the deployment whose hook was invoked. It exists, so if AWS does not show it yet,
     this raises ``Transient``."""
     try:
@@ -81,21 +81,21 @@ def find_deployment(
     ``ended`` (epoch seconds).
     """
     deadline = min(ended, clock.now()) + IN_FLIGHT_SECONDS
-    while (found := deployments.of_execution(execution, since)) is None:
+    while (deployment := deployments.of_execution(execution, since)) is None:
         if clock.now() >= deadline:
             return None
         clock.sleep(PAUSE)
-    return found
+    return deployment
 
 
-def other_deployment(
+def find_other_deployment(
     deployments: DeploymentReader, deployment: str, undone_by: str | None = None
 ) -> str:
-    """The id of another deployment that is in progress; empty: there is none. This deployment's own
-    rollback does not count.
+    """Return the ID of an active deployment other than this one or its rollback, or an empty
+    string.
 
-    ``undone_by``: the rollback, as this deployment names it. The rollback also names this
-    deployment. Either may appear later than the rollback itself, so both are read.
+    ``undone_by`` is the rollback's ID, if known. AWS links a deployment and its rollback in both
+    directions, but either link may appear late, so both are checked.
     """
     active = deployments.active()
     if active is None or active in (deployment, undone_by):
@@ -103,21 +103,28 @@ def other_deployment(
     return "" if deployments.describe(active).undoes == deployment else active
 
 
-def describe_owner(deployments: DeploymentReader, deployment: str) -> tuple[Deployment, str]:
-    """The deployment, and why votes and locks no longer belong to it; empty: they do."""
-    described = deployments.describe(deployment)
-    return described, why_superseded(deployments, described)
+def describe_with_superseded_reason(
+    deployments: DeploymentReader, deployment: str
+) -> tuple[Deployment, str]:
+    """Return the deployment's details, and why it no longer controls the votes and locks (empty if
+    it still does)."""
+    details = deployments.describe(deployment)
+    return details, why_superseded(deployments, details)
 
 
-def why_superseded(deployments: DeploymentReader, described: Deployment) -> str:
-    """Return why votes and locks no longer belong to this deployment; empty: they do."""
-    if described.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
+def why_superseded(deployments: DeploymentReader, details: Deployment) -> str:
+    """Return why this deployment no longer controls the votes and locks, or an empty string if it
+    still does."""
+    if details.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
         return ""
-    return overtaken(described, other_deployment(deployments, described.id, described.undone_by))
+    return overtaken(details, find_other_deployment(deployments, details.id, details.undone_by))
 
 
-def deliver(outcome: Outcome, notifier: Notifier, clock: Clock) -> Outcome:
-    """Send an execution's last notification. Never raises: the returned cause says if it failed."""
+def send_final_notification(outcome: Outcome, notifier: Notifier, clock: Clock) -> Outcome:
+    """Send an execution's last notification, with retries, and return the outcome.
+
+    This never raises. If sending fails, the error is added to the returned outcome.
+    """
     retries = RetryBudget(clock, clock.now() + _DELIVERY_SECONDS)
     try:
         retries.call(partial(notifier.notify, outcome.notification))

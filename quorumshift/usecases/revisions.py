@@ -27,8 +27,8 @@ from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
 from quorumshift.usecases.stack_settings import (
     APPLY_COMMAND,
     StackSettings,
-    changed_settings,
-    summarize,
+    list_changed_settings,
+    summarize_settings,
 )
 
 _MOST_NEWER = 10
@@ -73,9 +73,12 @@ class Revisions:
     images: ImageResolver
 
     def choose(self, request: Request, built: str | None = None) -> Choice:
-        """Choose what ``request`` deploys. ``built``: the image built from its commit. Before the
-        build, the choice has no image. Raises ``InvalidRequest`` if the image or the revision does
-        not exist, or if ECS could not start the image."""
+        """Choose the task definition revision and image to deploy, with any warnings and refusals.
+
+        ``built`` is the image built from the request's commit. Before that build, the choice has no
+        image. Raises ``InvalidRequest`` if the image or the revision doesn't exist, or if ECS
+        couldn't start the image.
+        """
         definitions, image = self.definitions, built or request.image
         live = definitions.live()
         stack = StackSettings(definitions, live)
@@ -83,40 +86,40 @@ class Revisions:
         choice = Choice(
             live, base, definitions.image(base), serves=definitions.serving_digest(live)
         )
-        why = definitions.why_self_promoting(base)
+        refusal = definitions.why_self_promoting(base)
         # Pending settings can be older than an irreversible deployment without undoing it.
         if not only_settings or revision_number(base) in stack.served:
-            why = why or definitions.why_not_back(base)
+            refusal = refusal or definitions.why_not_back(base)
         if request.task_definition:
             choice = self._choose_containers(choice, request)
         if request.source and not built:
-            return replace(choice, image="", copy=True, refusals=(why,) if why else ())
-        if why:
-            return replace(choice, refusals=(why,))
+            return replace(choice, image="", copy=True, refusals=(refusal,) if refusal else ())
+        if refusal:
+            return replace(choice, refusals=(refusal,))
         if image:
             image = self.images.resolve(image)
             choice = replace(choice, image=image, copy=image != choice.image)
         elif only_settings:
-            choice = self._with_serving_image(choice)
+            choice = self._keep_serving_image(choice)
         else:
-            choice = self._with_own_image(choice, request, stack)
+            choice = self._use_revision_image(choice, request, stack)
         if choice.moved and request.initiator == SCHEDULE:
-            why = (
+            refusal = (
                 f"{choice.image} now points to a different image, so the scheduled canary would "
                 "roll out an image that has never been deployed. Deploy that image with "
                 "`quorumshift deploy`, or move the tag back"
             )
-            return replace(choice, refusals=(why,))
+            return replace(choice, refusals=(refusal,))
         warnings = [*choice.warnings]
         if not definitions.is_active(base):
             choice = replace(choice, copy=True)
             warnings.append(
-                f"{_short(base)} was deregistered, so this deployment uses a copy of it"
+                f"{_shorten_arn(base)} was deregistered, so this deployment uses a copy of it"
             )
         contents = self.render(choice, choice.image)
         if image:
             warnings += warn_of_old_sidecars(contents, image, request.image)
-        warnings += self.movable(contents)
+        warnings += self.warn_of_mutable_tags(contents)
         return replace(choice, warnings=tuple(warnings))
 
     def render(self, choice: Choice, image: str) -> dict[str, Any]:
@@ -130,51 +133,53 @@ class Revisions:
         pending = find_containers(contents, PENDING_IMAGE)
         if pending and choice.image != PENDING_IMAGE:
             raise InvalidRequest(
-                f"taskDefinition: the sidecar {pending[0]} has no image in {_short(choice.base)}; "
-                "set its image in the task definition file"
+                f"taskDefinition: the sidecar {pending[0]} has no image in "
+                f"{_shorten_arn(choice.base)}; set its image in the task definition file"
             )
         if pending and not request.has_image:
             raise InvalidRequest(
-                f"taskDefinition: {_short(choice.base)} was registered from a file without an "
-                "image; add --image or --source (image or source in a request)"
+                f"taskDefinition: {_shorten_arn(choice.base)} was registered from a file without "
+                "an image; add --image or --source (image or source in a request)"
             )
         names = find_containers(contents, choice.image)
         if len(names) > 1 and (pending or request.update_sidecars):
             return replace(choice, sharing=names)
         return choice
 
-    def passed_over(self, live: str) -> list[str]:
-        """Return a warning if a revision newer than ``live`` changes more than the image, as one
-        that Terraform or CloudFormation has registered does."""
+    def warn_of_newer_revision(self, live: str) -> list[str]:
+        """Return a warning if the deployment leaves out a newer revision that changes more than the
+        image, such as one registered by Terraform or CloudFormation."""
         for newer in self.definitions.newer_than(live)[:_MOST_NEWER]:
-            if places := changed_settings(self.definitions, live, newer):
+            if settings := list_changed_settings(self.definitions, live, newer):
                 number = revision_number(newer)
                 if self.definitions.original_number(number) != number:
                     continue  # a stack update's copy of what served at the time
-                how = f"specify task definition {_short(newer)}, with or without an image"
-                if (found := self.definitions.find(number)) and found.is_from_stack:
+                advice = f"specify task definition {_shorten_arn(newer)}, with or without an image"
+                if (revision := self.definitions.find(number)) and revision.is_from_stack:
                     if not StackSettings(self.definitions, live).describe_pending():
                         return []  # a later stack update reverted the change
-                    how = f"run `{APPLY_COMMAND}`"
+                    advice = f"run `{APPLY_COMMAND}`"
                 return [
-                    f"this deployment does not include the newer revision {_short(newer)}, which "
-                    f"changes {summarize(places)}. To include those changes, {how}"
+                    f"this deployment does not include the newer revision {_shorten_arn(newer)}, "
+                    f"which changes {summarize_settings(settings)}. To include those changes, "
+                    f"{advice}"
                 ]
         return []
 
-    def movable(self, contents: Mapping[str, Any]) -> list[str]:
-        """Return a warning if containers of this revision name tags that can move."""
+    def warn_of_mutable_tags(self, contents: Mapping[str, Any]) -> list[str]:
+        """Return a warning if any container in this task definition uses a mutable image tag."""
         images = {str(one.get("image") or "") for one in contents["containerDefinitions"]}
         images.discard(PENDING_IMAGE)
-        loose = sorted(one for one in images if not digest_of(one) and self.images.can_move(one))
-        text = (
-            f"mutable image tag: {comma_list(loose)}. Tasks that start later could run a different "
-            "image. Use a digest, or enable tag immutability on the repository"
+        mutable = sorted(one for one in images if not digest_of(one) and self.images.can_move(one))
+        warning = (
+            f"mutable image tag: {comma_list(mutable)}. Tasks that start later could run a "
+            "different image. Use a digest, or enable tag immutability on the repository"
         )
-        return [text] if loose else []
+        return [warning] if mutable else []
 
     def check_replaced_image(self, choice: Choice) -> Choice:
-        """Warn if the image was replaced earlier, or refuse it if that can't be undone."""
+        """Add a warning if the choice returns to an image that an earlier deployment replaced, or a
+        refusal if an irreversible deployment has happened since."""
         history = self.definitions.history()
         if not any(deployment.irreversible for deployment in history):
             history = history[:_MOST_REPLACED]
@@ -185,6 +190,8 @@ class Revisions:
             image = self.images.resolve(with_tag(image))
 
         def ran_image(number: int, digest: str) -> bool:
+            """Return whether this revision ran the chosen image, comparing digests where they're
+            known."""
             if digest and self.images.can_look_up(image):
                 return self.images.runs(image, digest)
             revision = self.definitions.find(number)
@@ -196,7 +203,7 @@ class Revisions:
 
         if ran_image(revision_number(choice.live), choice.serves):
             return choice
-        family, irreversible = _short(choice.live).rpartition(":")[0], None
+        family, irreversible = _shorten_arn(choice.live).rpartition(":")[0], None
         for deployment in history:
             if deployment.irreversible:
                 irreversible = deployment.revision
@@ -209,12 +216,12 @@ class Revisions:
             if irreversible is None:
                 warning = f"{text}. If you only want to change settings, pass the serving image too"
                 return replace(choice, warnings=(*choice.warnings, warning))
-            why = (
+            refusal = (
                 f"{text}. It may not be able to read the current data, because the deployment of "
                 f"{family}:{irreversible} was marked irreversible. Use a newer image. If you have "
                 "already converted the data back, run `quorumshift deploy --image IMAGE` first"
             )
-            return replace(choice, refusals=(*choice.refusals, why))
+            return replace(choice, refusals=(*choice.refusals, refusal))
         return choice
 
     def choose_base(
@@ -243,85 +250,96 @@ class Revisions:
                 return base, False
         if not has_image and stack.has_new_image_tag(revision):
             return revision.arn, False
-        differs = changed_settings(self.definitions, stack.live, revision.arn)
+        differs = list_changed_settings(self.definitions, stack.live, revision.arn)
         return revision.arn if differs else stack.live, True
 
-    def _with_serving_image(self, choice: Choice) -> Choice:
+    def _keep_serving_image(self, choice: Choice) -> Choice:
         """Keep the image that the tasks run now, even if its tag has moved."""
         image = self.definitions.image(choice.live)
-        if choice.serves and not self._still_names(image, choice.serves):
+        if choice.serves and not self._still_points_to(image, choice.serves):
             image = f"{image}@{choice.serves}"
         self.images.check(image)
         return replace(choice, image=image, copy=image != choice.image)
 
-    def _with_own_image(self, choice: Choice, request: Request, stack: StackSettings) -> Choice:
-        """Use the image that the revision names or, in a rollback, the one that it served."""
+    def _use_revision_image(self, choice: Choice, request: Request, stack: StackSettings) -> Choice:
+        """Choose the image in the revision itself or, for a rollback, the digest that it originally
+        ran."""
         is_rollback = request.as_served or request.task_definition == PREVIOUS
         if digest_of(choice.image):
             self.images.check(choice.image)
         else:
-            choice = self._as_served(choice) if is_rollback else self._as_tagged(choice)
+            choice = (
+                self._use_served_digest(choice) if is_rollback else self._use_current_tag(choice)
+            )
         if choice.base == choice.live:
             return choice
         if (is_rollback or request.goes_back) and revision_number(choice.base) in stack.served:
             return choice
         return self.check_replaced_image(choice)
 
-    def _as_tagged(self, choice: Choice) -> Choice:
-        """Deploy what the revision's tag names now, and warn if that is not what served."""
+    def _use_current_tag(self, choice: Choice) -> Choice:
+        """Keep the revision's image tag, and warn if the tag has moved since the revision last
+        ran."""
         self.images.check(choice.image)
-        again = choice.base == choice.live
-        served = choice.serves if again else self.definitions.served_digest(choice.base)
-        known = served and self.images.can_look_up(choice.image)
-        if not known or self.images.runs(choice.image, served):
+        is_redeployment = choice.base == choice.live
+        served_digest = (
+            choice.serves if is_redeployment else self.definitions.served_digest(choice.base)
+        )
+        can_compare = served_digest and self.images.can_look_up(choice.image)
+        if not can_compare or self.images.runs(choice.image, served_digest):
             return choice
         warning = (
-            f"{choice.image} now points to a different image: {_short(choice.base)} ran {served}, "
-            f"but this deployment uses {digest_of(self.images.resolve(with_tag(choice.image)))}"
+            f"{choice.image} now points to a different image: {_shorten_arn(choice.base)} ran "
+            f"{served_digest}, but this deployment uses "
+            f"{digest_of(self.images.resolve(with_tag(choice.image)))}"
         )
-        return replace(choice, moved=again, warnings=(warning,))
+        return replace(choice, moved=is_redeployment, warnings=(warning,))
 
-    def _as_served(self, choice: Choice) -> Choice:
+    def _use_served_digest(self, choice: Choice) -> Choice:
         """Roll back to the digest that the revision ran, wherever its tag points now."""
-        served = self.definitions.served_digest(choice.base)
-        if not served:
-            return self._unrecorded(choice)
-        if why := self.definitions.why_not_back(choice.base, served):
-            return replace(choice, refusals=(why,))
+        served_digest = self.definitions.served_digest(choice.base)
+        if not served_digest:
+            return self._roll_back_without_digest(choice)
+        if refusal := self.definitions.why_not_back(choice.base, served_digest):
+            return replace(choice, refusals=(refusal,))
         if not self.images.can_look_up(choice.image):
-            self.images.check(image := f"{choice.image}@{served}")
+            self.images.check(image := f"{choice.image}@{served_digest}")
             return replace(choice, image=image, copy=True, as_served=True)
-        if self._still_names(choice.image, served):
+        if self._still_points_to(choice.image, served_digest):
             return replace(choice, as_served=choice.base != choice.live)
         try:
-            image = self.images.resolve(with_digest(choice.image, served))
+            image = self.images.resolve(with_digest(choice.image, served_digest))
         except InvalidRequest as error:
             raise InvalidRequest(
-                f"{choice.image} no longer points to the image that {_short(choice.base)} ran, and "
-                f"the original image cannot be deployed: {error}"
+                f"{choice.image} no longer points to the image that {_shorten_arn(choice.base)} "
+                f"ran, and the original image cannot be deployed: {error}"
             ) from error
         warning = (
-            f"{choice.image} no longer points to the image that {_short(choice.base)} ran, so this "
-            "deployment uses a copy of the revision pinned to the original digest"
+            f"{choice.image} no longer points to the image that {_shorten_arn(choice.base)} ran, "
+            "so this deployment uses a copy of the revision pinned to the original digest"
         )
         return replace(choice, image=image, copy=True, as_served=True, warnings=(warning,))
 
-    def _still_names(self, image: str, digest: str) -> bool:
+    def _still_points_to(self, image: str, digest: str) -> bool:
+        """Return whether the image's tag still exists and points to ``digest``."""
         try:
             self.images.check(image)
             return self.images.runs(image, digest)
         except InvalidRequest:  # the tag is gone, or cannot be looked up
             return False
 
-    def _unrecorded(self, choice: Choice) -> Choice:
-        """Handle a revision whose digest was not recorded. Refuse if nothing would change for
-        users."""
+    def _roll_back_without_digest(self, choice: Choice) -> Choice:
+        """Fall back to the image tag for a rollback to a revision whose digest wasn't recorded.
+
+        Add a warning if the tag may not point to the original image, or a refusal if the rollback
+        would change nothing.
+        """
         self.images.check(choice.image)
         if choice.base == choice.live:
             return choice
-        unknown = f"no image digest was recorded for {_short(choice.base)}"
-        now = choice.serves or digest_of(self.definitions.image(choice.live))
-        if not now or not self.images.runs(choice.image, now):
+        unknown = f"no image digest was recorded for {_shorten_arn(choice.base)}"
+        serving_digest = choice.serves or digest_of(self.definitions.image(choice.live))
+        if not serving_digest or not self.images.runs(choice.image, serving_digest):
             warning = (
                 f"{unknown}, so this deployment uses the image that {choice.image} currently "
                 "points to"
@@ -329,12 +347,13 @@ class Revisions:
             return replace(choice, warnings=(warning,) * self.images.can_move(choice.image))
         same = f"{choice.image} points to the image that is already running, and {unknown}"
         fix = "To roll back to an older image, run `quorumshift deploy --image DIGEST`"
-        if changes(*(self.definitions.contents(one, "-") for one in (choice.live, choice.base))):
+        if changes(*(self.definitions.contents(arn, "-") for arn in (choice.live, choice.base))):
             return replace(choice, warnings=(f"{same}, so the image will not change. {fix}",))
         return replace(
             choice, refusals=(f"{same}, so this deployment would change nothing. {fix}",)
         )
 
 
-def _short(arn: str) -> str:
+def _shorten_arn(arn: str) -> str:
+    """Return the ``family:revision`` part of a task definition's ARN."""
     return arn.rpartition("/")[2]

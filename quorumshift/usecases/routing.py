@@ -29,7 +29,8 @@ class RoutingCheck:
     deployments: Deployments
 
     def find_problem(self, cluster: ClusterObservation) -> Gap | None:
-        """Return what's wrong and how to fix it. Raises if AWS can't be read.
+        """Return how the listener misroutes traffic and how to fix that, or ``None``. Raises if AWS
+        can't be read.
 
         ``cluster`` must have been observed without a deployment.
         """
@@ -47,7 +48,11 @@ class ShiftCheck:
     clock: Clock
 
     def find_problem(self) -> str:
-        """Return why the handover must not start, or "". Raises ``Transient``."""
+        """Wait briefly for every route to lead to green. Return the problem if one doesn't, or an
+        empty string.
+
+        Raises ``Transient``.
+        """
         deadline = self.clock.now() + _CONSISTENT_SECONDS
         while True:
             try:

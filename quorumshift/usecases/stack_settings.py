@@ -37,7 +37,7 @@ class StackSettings:
 
     def find_latest(self, limit: int | None = None) -> TaggedRevision | None:
         """Return the stack's latest revision, searching at most ``limit`` revisions."""
-        revisions = self._walk_back(self.definitions.latest_number(), limit)
+        revisions = self._read_revisions_backwards(self.definitions.latest_number(), limit)
         return next((revision for revision in revisions if revision.is_from_stack), None)
 
     def has_new_image_tag(self, revision: TaggedRevision) -> bool:
@@ -52,7 +52,7 @@ class StackSettings:
         if revision.number <= deployed:
             return False
         found_other_tag = False
-        for earlier in self._walk_back(deployed):
+        for earlier in self._read_revisions_backwards(deployed):
             if earlier.image == revision.image:
                 return False
             if earlier.is_from_stack:
@@ -66,34 +66,43 @@ class StackSettings:
         latest = self.find_latest(_MOST_SEARCHED)
         if latest is None or latest.arn == self.live:
             return ""
-        places = changed_settings(self.definitions, self.live, latest.arn)
-        if places and self._was_superseded(latest):
+        settings = list_changed_settings(self.definitions, self.live, latest.arn)
+        if settings and self._was_superseded(latest):
             return ""
         if latest.image != self.definitions.image(self.live) and self.has_new_image_tag(latest):
-            places.insert(0, "image_tag")
-        if not places:
+            settings.insert(0, "image_tag")
+        if not settings:
             return ""
-        return f"a stack update changed {summarize(places)}. To apply it, run `{APPLY_COMMAND}`"
+        return (
+            f"a stack update changed {summarize_settings(settings)}. To apply it, run "
+            f"`{APPLY_COMMAND}`"
+        )
 
     def _was_superseded(self, revision: TaggedRevision) -> bool:
         """Whether these settings were applied, and a later revision has replaced them."""
         between = range(revision.number, revision_number(self.live))
         served = (self.definitions.find(number) for number in between if number in self.served)
         return any(
-            not changed_settings(self.definitions, one.arn, revision.arn) for one in served if one
+            not list_changed_settings(self.definitions, other.arn, revision.arn)
+            for other in served
+            if other
         )
 
-    def _walk_back(self, start: int, limit: int | None = None) -> Iterator[TaggedRevision]:
+    def _read_revisions_backwards(
+        self, start: int, limit: int | None = None
+    ) -> Iterator[TaggedRevision]:
+        """Yield the existing revisions from number ``start`` downwards, trying at most ``limit``
+        numbers."""
         return filter(None, map(self.definitions.find, range(start, 0, -1)[:limit]))
 
 
-def changed_settings(definitions: TaskDefinitions, before: str, after: str) -> list[str]:
+def list_changed_settings(definitions: TaskDefinitions, before: str, after: str) -> list[str]:
     """List where two revisions differ, apart from the service's image."""
     contents = (definitions.contents(revision, "-") for revision in (before, after))
     return [change.what for change in changes(*contents)]
 
 
-def summarize(places: list[str]) -> str:
+def summarize_settings(settings: list[str]) -> str:
     """List the first few changed settings, and count the rest."""
-    more = len(places) - _MOST_NAMED
-    return comma_list(places[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
+    more = len(settings) - _MOST_NAMED
+    return comma_list(settings[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")

@@ -32,11 +32,9 @@ class Preflight:
     handovers: Handovers
     clock: Clock
 
-    def wait_until_votes_rest(
-        self, execution: str, since: str, *, supersedes: bool = False
-    ) -> None:
-        """Wait until ``execution`` may start a deployment. If it has started one already, after
-        ``since``, return at once.
+    def wait_for_handovers(self, execution: str, since: str, *, supersedes: bool = False) -> None:
+        """Wait until no handover is moving votes, so that ``execution`` may start its deployment.
+        Return at once if it has already started one after ``since``.
 
         Raises ``DeploymentActive`` while the votes of an earlier deployment are still being moved,
         and ``Transient`` while a handover between deployments takes longer. A handover that starts
@@ -45,13 +43,13 @@ class Preflight:
         With ``supersedes``, this returns after one wait, because the handover may be waiting for an
         old task that never starts. The handover ends when it sees the deployment.
         """
-        if not self._moving() or self.deployments.of_execution(execution, since):
+        if not self._find_running_handover() or self.deployments.of_execution(execution, since):
             return
         deadline = self.clock.now() + WAIT_SECONDS
-        while moving := self._moving():
-            if not (supersedes or moving.startswith(RECONCILE)):
+        while handover := self._find_running_handover():
+            if not (supersedes or handover.startswith(RECONCILE)):
                 raise DeploymentActive(
-                    f"handover execution {moving} is still moving votes for another deployment. "
+                    f"handover execution {handover} is still moving votes for another deployment. "
                     "Wait for it to finish (check `quorumshift status`), then deploy again. If it "
                     "is waiting for an old task that cannot start, deploy with --replace and "
                     "--allow-degraded"
@@ -60,13 +58,14 @@ class Preflight:
                 if supersedes:
                     return
                 raise Transient(
-                    f"handover execution {moving} is moving votes to the running tasks; deploy "
+                    f"handover execution {handover} is moving votes to the running tasks; deploy "
                     "again when it has finished"
                 )
             self.clock.sleep(PAUSE)
 
-    def _moving(self) -> str:
-        """The name of a running handover, or empty. One of an earlier deployment comes first."""
+    def _find_running_handover(self) -> str:
+        """Return a running handover's name, or an empty string. A deployment's handover takes
+        precedence over the reconciler's."""
         return min(
             self.handovers.running(), key=lambda name: name.startswith(RECONCILE), default=""
         )
@@ -108,77 +107,100 @@ class Preemptor:
     history: Deployments
     allows_degraded: bool = False
 
-    def look(self, last: Preemption | None, poll_seconds: int, why: HookResult) -> Preemption:
-        """Stop the running deployment at the first poll, unless it is safer to let it finish; then
-        follow it. A deployment that starts later is left alone. ``why``: the record for its
-        evidence.
+    def poll(
+        self, last: Preemption | None, poll_seconds: int, stop_record: HookResult
+    ) -> Preemption:
+        """Stop the deployment that is being replaced, unless it's safer to let it finish, and
+        report whether it has ended.
+
+        The first poll picks that deployment, so one that starts later is left alone.
+        ``stop_record`` explains the stop in its evidence log.
 
         Raises ``RollbackFailed`` if its rollback needs the operator, and ``DeploymentActive`` after
         ``ROOM_SECONDS``.
         """
-        before = last or Preemption(PreemptionDecision.WAIT)
+        previous = last or Preemption(PreemptionDecision.WAIT)
         try:
-            found = self._look(before, poll_seconds, why)
+            preemption = self._stop_or_follow(previous, poll_seconds, stop_record)
         except Transient as error:
-            found = replace(before, reason=f"AWS request failed: {error}")
-        if found.decision is PreemptionDecision.FREE:
-            return found
-        found = replace(found, waited=before.waited + poll_seconds)
-        if found.waited > ROOM_SECONDS:
+            preemption = replace(previous, reason=f"AWS request failed: {error}")
+        if preemption.decision is PreemptionDecision.FREE:
+            return preemption
+        preemption = replace(preemption, waited=previous.waited + poll_seconds)
+        if preemption.waited > ROOM_SECONDS:
             raise DeploymentActive(
                 f"timed out after {ROOM_SECONDS // 60} minutes waiting for another deployment: "
-                f"{found.reason}. Wait for it to finish (check `quorumshift status`), then deploy "
-                "again"
+                f"{preemption.reason}. Wait for it to finish (check `quorumshift status`), then "
+                "deploy again"
             )
-        return found
+        return preemption
 
-    def _look(self, before: Preemption, poll_seconds: int, why: HookResult) -> Preemption:
-        known = before if before.deployment else self._find(before, why)
-        other = known.deployment
+    def _stop_or_follow(
+        self, previous: Preemption, poll_seconds: int, stop_record: HookResult
+    ) -> Preemption:
+        """Stop the other deployment if it's running and can be rolled back, or poll its rollback if
+        it has ended."""
+        preemption = (
+            previous
+            if previous.deployment
+            else self._find_blocking_deployment(previous, stop_record)
+        )
+        other = preemption.deployment
         if not other:
             return replace(
-                known,
+                preemption,
                 decision=PreemptionDecision.FREE,
                 reason="no other deployment was in progress",
             )
         deployment = self.monitor.deployments.describe(other)
         if deployment.progress is not Progress.RUNNING:
-            return self._follow(known, poll_seconds)
+            return self._poll_rollback(preemption, poll_seconds)
         cluster = self.monitor.observer.observe(other)
         if must_go_on(deployment, cluster):
             reason = (
                 f"deployment {other} can no longer be rolled back, so it will run to completion"
             )
-            return replace(known, reason=reason)
-        if not known.stopped:
-            self._tell(other, why)
+            return replace(preemption, reason=reason)
+        if not preemption.stopped:
+            self._record_reason(other, stop_record)
         self.monitor.deployments.stop(other)
-        return replace(known, stopped=True, reason=f"deployment {other} is being stopped")
+        return replace(preemption, stopped=True, reason=f"deployment {other} is being stopped")
 
-    def _find(self, before: Preemption, why: HookResult) -> Preemption:
-        """Find the deployment in the way. An earlier attempt may have stopped it and lost the
-        response."""
+    def _find_blocking_deployment(
+        self, previous: Preemption, stop_record: HookResult
+    ) -> Preemption:
+        """Return ``previous`` with the ID of the deployment that must end first, if there is one.
+
+        That deployment may no longer be active, because an earlier attempt may have stopped it and
+        lost the response.
+        """
         active = self.monitor.deployments.active()
         if active:  # if it is a rollback, then what it rolls back
             other = self.monitor.deployments.brief(active).undoes or active
-            return replace(before, deployment=other, stopped=self._was_told(other, why))
+            return replace(
+                previous, deployment=other, stopped=self._is_recorded(other, stop_record)
+            )
         since = datetime.fromtimestamp(
             self.monitor.clock.now() - LONGEST_EXECUTION_SECONDS, UTC
         ).isoformat()
-        last = self.history.newest_of_ours(since)
-        if last is None:
-            return before
-        stopped = self._was_told(last.id, why)
-        ends = (
+        latest = self.history.newest_of_ours(since)
+        if latest is None:
+            return previous
+        stopped = self._is_recorded(latest.id, stop_record)
+        is_still_ending = (
             stopped
-            or self._will_be_undone(last.id)
-            or self.monitor.handovers.state(last.id).running
+            or self._is_rollback_pending(latest.id)
+            or self.monitor.handovers.state(latest.id).running
         )
-        return replace(before, deployment=last.id, stopped=stopped) if ends else before
+        return (
+            replace(previous, deployment=latest.id, stopped=stopped)
+            if is_still_ending
+            else previous
+        )
 
-    def _will_be_undone(self, last: str) -> bool:
+    def _is_rollback_pending(self, deployment_id: str) -> bool:
         """Whether the deployment failed or was stopped, and its rollback has not started yet."""
-        deployment = self.monitor.deployments.describe(last)
+        deployment = self.monitor.deployments.describe(deployment_id)
         if (
             deployment.progress is Progress.SUCCEEDED
             or deployment.undone_by
@@ -186,35 +208,44 @@ class Preemptor:
         ):
             return False
         return any(
-            node.colour is Colour.GREEN for node in self.monitor.observer.observe(last).nodes
+            node.colour is Colour.GREEN
+            for node in self.monitor.observer.observe(deployment_id).nodes
         )
 
-    def _follow(self, known: Preemption, poll_seconds: int) -> Preemption:
-        other = known.deployment
-        if self.allows_degraded and not self._was_told(other, DEGRADED_ROLLBACK):
-            self._tell(other, DEGRADED_ROLLBACK)
-        so_far = RollbackStatus(RollbackDecision.WAIT, "", known.followed, None, None, None)
-        undone = self.monitor.look_at_rollback(
-            other, so_far, PollIntervals(poll_seconds, ROOM_SECONDS)
+    def _poll_rollback(self, preemption: Preemption, poll_seconds: int) -> Preemption:
+        """Poll the other deployment's rollback. The service is free once that and its handover have
+        ended."""
+        other = preemption.deployment
+        if self.allows_degraded and not self._is_recorded(other, DEGRADED_ROLLBACK):
+            self._record_reason(other, DEGRADED_ROLLBACK)
+        last_status = RollbackStatus(
+            RollbackDecision.WAIT, "", preemption.followed, None, None, None
         )
-        known = replace(known, followed=undone.waited, reason=undone.reason)
-        if undone.decision is RollbackDecision.SUCCEEDED:  # in the moment of the stop
-            known = replace(known, stopped=False)
-        elif undone.decision is not RollbackDecision.DONE:
-            return known
+        rollback = self.monitor.poll_rollback(
+            other, last_status, PollIntervals(poll_seconds, ROOM_SECONDS)
+        )
+        preemption = replace(preemption, followed=rollback.waited, reason=rollback.reason)
+        if rollback.decision is RollbackDecision.SUCCEEDED:  # in the moment of the stop
+            preemption = replace(preemption, stopped=False)
+        elif rollback.decision is not RollbackDecision.DONE:
+            return preemption
         if self.monitor.handovers.state(other).running:
             return replace(
-                known, reason=f"the handover for deployment {other} is still in progress"
+                preemption, reason=f"the handover for deployment {other} is still in progress"
             )
-        return replace(known, decision=PreemptionDecision.FREE)
+        return replace(preemption, decision=PreemptionDecision.FREE)
 
-    def _was_told(self, other: str, why: HookResult) -> bool:
-        return why in self.monitor.evidence.read(other)
+    def _is_recorded(self, deployment: str, record: HookResult) -> bool:
+        """Return whether the deployment's evidence log already contains ``record``."""
+        return record in self.monitor.evidence.read(deployment)
 
-    def _tell(self, other: str, why: HookResult) -> None:
-        """Record the reason before the stop, so that whoever sees the end finds it. A failure to
-        record it does not prevent the stop."""
+    def _record_reason(self, deployment: str, record: HookResult) -> None:
+        """Write ``record`` to the deployment's evidence log, so that its execution can explain the
+        stop.
+
+        A failure is only logged, because it must not prevent the stop.
+        """
         try:
-            self.monitor.evidence.write(other, why)
+            self.monitor.evidence.write(deployment, record)
         except Exception as error:  # noqa: BLE001 # see above
-            logger.warning("Could not record why %s is being stopped: %s", other, error)
+            logger.warning("Could not record why %s is being stopped: %s", deployment, error)

@@ -8,10 +8,11 @@ execution notices.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.approval import is_final, may_be_final
 from quorumshift.domain.deployment.marks import StopRequest, unread_text
 from quorumshift.domain.deployment.progress import Progress
@@ -42,13 +43,13 @@ class StopEffect(StrEnum):
 class StopResult:
     """The result of a stop.
 
-    ``deed``: what was stopped.
+    ``effect``: what was stopped.
     ``text``: what was done and what comes next, for the operator.
     ``deployment``: the id of the deployment, if there is one.
     ``replaces``: the id of the deployment that the execution preempted, if it has none of its own.
     """
 
-    deed: StopEffect
+    effect: StopEffect = field(metadata=stored_as("deed"))
     text: str
     deployment: str | None = None
     replaces: str | None = None
@@ -59,133 +60,151 @@ class DeploymentStopper:
     """Stops a deployment for the operator.
 
     ``executions``: of the state machine ``deploy``.
-    ``look``: observes the cluster for a deployment.
+    ``observe``: observes the cluster for a deployment.
     ``request``: who stops it, and why.
-    ``tell``: shows a line of progress when the operator has to wait.
+    ``show_progress``: shows a line of progress when the operator has to wait.
     ``evidence``: where the request is recorded.
     """
 
     executions: Executions
     deployments: Deployments
-    look: Callable[[str], ClusterObservation]
+    observe: Callable[[str], ClusterObservation]
     clock: Clock
     request: StopRequest
-    tell: Callable[[str], None]
+    show_progress: Callable[[str], None]
     evidence: Evidence
 
     def stop(self, execution: Execution) -> StopResult:
         """Stop the deployment of ``execution``, or the execution itself if there is no deployment
         yet."""
-        deployment = self._deployment(execution)
+        deployment = self._find_deployment(execution)
         if deployment is None and execution.running:
-            return self._before_a_deployment(execution)
+            return self._stop_execution(execution)
         if deployment is None:
             return StopResult(
                 StopEffect.NOTHING,
                 f"execution {execution.name} has already ended without deploying anything",
             )
-        return self._stop(deployment, execution)
+        return self._stop_deployment(deployment, execution)
 
-    def _before_a_deployment(self, execution: Execution) -> StopResult:
-        before = self.executions.place(execution.id)
-        if before.state == CREATE_DEPLOYMENT:
-            self.tell(
+    def _stop_execution(self, execution: Execution) -> StopResult:
+        """Stop an execution that has no deployment yet. If it creates one meanwhile, stop that
+        deployment."""
+        position = self.executions.place(execution.id)
+        if position.state == CREATE_DEPLOYMENT:
+            self.show_progress(
                 "the deployment is still being created and will be stopped as soon as it exists"
             )
-            return self._once_created(execution)
+            return self._stop_once_created(execution)
         self.executions.stop(execution.id, self.request.cause)
         # The execution may have gone on between the poll and the stop, and the function of its last
         # state still runs to its end.
         if self.executions.place(execution.id).state == CREATE_DEPLOYMENT:
-            self.tell("checking whether a deployment was just created; if so, it will be stopped")
-            return self._once_created(self.executions.describe(execution.id))
-        if (deployment := self._deployment(execution)) is not None:
-            return self._stop(deployment, execution)
+            self.show_progress(
+                "checking whether a deployment was just created; if so, it will be stopped"
+            )
+            return self._stop_once_created(self.executions.describe(execution.id))
+        if (deployment := self._find_deployment(execution)) is not None:
+            return self._stop_deployment(deployment, execution)
         text = f"stopped execution {execution.name} before it created a deployment"
-        state = DeployState.read(before.document)
-        other = state.preempted
-        rest = (
-            f"{other} was already stopped to make way for it and will still roll back"
-            if other
+        state = DeployState.read(position.document)
+        preempted = state.preempted
+        consequences = (
+            f"{preempted} was already stopped to make way for it and will still roll back"
+            if preempted
             else ""
         )
         if state.may_have_run_pre_deploy:
-            rest = f"{rest}; {STEPS_CONTINUE}" if rest else STEPS_CONTINUE
-        text += f"; {rest or 'nothing was changed'}"
+            consequences = f"{consequences}; {STEPS_CONTINUE}" if consequences else STEPS_CONTINUE
+        text += f"; {consequences or 'nothing was changed'}"
         if task := state.running_step_task:
             text += (
                 ". The step's task no longer has a timeout. To stop it, run "
                 f"`{format_stop_command(task)}`"
             )
-        return StopResult(StopEffect.STOPPED_EXECUTION, text, replaces=other or None)
+        return StopResult(StopEffect.STOPPED_EXECUTION, text, replaces=preempted or None)
 
-    def _once_created(self, execution: Execution) -> StopResult:
-        patience = CREATION_SECONDS if execution.running else IN_FLIGHT_SECONDS
-        deadline = self.clock.now() + patience
-        while (deployment := self._deployment(execution)) is None:
-            now = self.executions.describe(execution.id)
-            given_up = self.clock.now() >= deadline
-            if (now.running and self._left_creating(now)) or given_up:
+    def _stop_once_created(self, execution: Execution) -> StopResult:
+        """Wait for the deployment that the execution is creating and stop it, or report that none
+        appeared."""
+        timeout = CREATION_SECONDS if execution.running else IN_FLIGHT_SECONDS
+        deadline = self.clock.now() + timeout
+        while (deployment := self._find_deployment(execution)) is None:
+            current = self.executions.describe(execution.id)
+            timed_out = self.clock.now() >= deadline
+            if (current.running and self._has_abandoned_creation(current)) or timed_out:
                 return StopResult(
-                    StopEffect.NOTHING if now.running else StopEffect.STOPPED_EXECUTION,
+                    StopEffect.NOTHING if current.running else StopEffect.STOPPED_EXECUTION,
                     f"execution {execution.name} did not create a deployment",
                 )
-            if not now.running and now.status != "ABORTED":
+            if not current.running and current.status != "ABORTED":
                 return StopResult(
-                    StopEffect.NOTHING, f"execution {now.name} ended without deploying anything"
+                    StopEffect.NOTHING, f"execution {current.name} ended without deploying anything"
                 )
             self.clock.sleep(PAUSE)
-        return self._stop(deployment, execution)
+        return self._stop_deployment(deployment, execution)
 
-    def _left_creating(self, execution: Execution) -> bool:
+    def _has_abandoned_creation(self, execution: Execution) -> bool:
+        """Return whether the execution is in a state in which it can't have created a
+        deployment."""
         return not may_have_deployment(self.executions.place(execution.id))
 
-    def _stop(self, deployment: str, execution: Execution) -> StopResult:
-        described = self.deployments.describe(deployment)
-        if may_be_final(described) and is_final(described, self.look(deployment)):
-            return too_late(deployment)
-        if described.progress is Progress.RUNNING:
-            self._record(deployment)
+    def _stop_deployment(self, deployment: str, execution: Execution) -> StopResult:
+        """Stop the deployment and roll it back, or explain that it has ended or can no longer be
+        stopped."""
+        details = self.deployments.describe(deployment)
+        if may_be_final(details) and is_final(details, self.observe(deployment)):
+            return build_too_late_result(deployment)
+        if details.progress is Progress.RUNNING:
+            self._record_stop_request(deployment)
             self.deployments.stop(deployment)
             if self.deployments.describe(deployment).unstoppable:
-                return too_late(deployment)
-            follows = "its execution" if execution.running else "the watchdog Lambda function"
+                return build_too_late_result(deployment)
+            monitored_by = "its execution" if execution.running else "the watchdog Lambda function"
             return StopResult(
                 StopEffect.STOPPED_DEPLOYMENT,
-                f"deployment {deployment} is being stopped and rolled back; {follows} will "
-                f"monitor the rollback{unread_text(described.unread)}",
+                f"deployment {deployment} is being stopped and rolled back; {monitored_by} will "
+                f"monitor the rollback{unread_text(details.unread)}",
                 deployment,
             )
-        if described.progress is Progress.SUCCEEDED:
+        if details.progress is Progress.SUCCEEDED:
             text = (
                 "has already succeeded, so there is nothing to stop. To roll back, run: "
                 "quorumshift rollback"
             )
-        elif described.undone_by:
-            undo = self.deployments.describe(described.undone_by).progress
-            rolls = "is rolling" if undo is Progress.RUNNING else "has rolled"
-            text = f"was already stopped, and {described.undone_by} {rolls} it back"
+        elif details.undone_by:
+            rollback_progress = self.deployments.describe(details.undone_by).progress
+            verb = "is rolling" if rollback_progress is Progress.RUNNING else "has rolled"
+            text = f"was already stopped, and {details.undone_by} {verb} it back"
         else:
-            text = f"has already ended ({described.progress.value})"
+            text = f"has already ended ({details.progress.value})"
         return StopResult(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
 
-    def _record(self, deployment: str) -> None:
-        """Record the stop request first, so that whoever sees the deployment end finds it."""
+    def _record_stop_request(self, deployment: str) -> None:
+        """Write who is stopping the deployment, and why, to its evidence log. A failure only prints
+        a warning.
+
+        Call this before the stop, so that the reason is there when the deployment ends.
+        """
         try:
             self.evidence.write(deployment, self.request.record)
         except Exception as error:  # noqa: BLE001 # no fault of the log may hold up a stop
-            self.tell(
+            self.show_progress(
                 f"could not record your name and reason ({error}); stopping the deployment anyway"
             )
 
-    def _deployment(self, execution: Execution) -> str | None:
-        """Find the execution's deployment by its mark or, if that is unreadable, in its data."""
+    def _find_deployment(self, execution: Execution) -> str | None:
+        """Return the ID of the execution's deployment, or ``None`` if it has none.
+
+        Search for a deployment marked with the execution's ID first, then fall back to the
+        execution's data.
+        """
         if marked := self.deployments.of_execution(execution.id, execution.since):
             return marked
         return DeployState.read(self.executions.place(execution.id).document).deployment.id or None
 
 
-def too_late(deployment: str) -> StopResult:
+def build_too_late_result(deployment: str) -> StopResult:
     """Return the result for a deployment that has passed its point of no return."""
     return StopResult(
         StopEffect.NOTHING,

@@ -1,4 +1,5 @@
-"""Takes, renews and releases vote locks."""
+"""Takes, renews and releases locks: the ECS task protection that keeps voters from being
+stopped."""
 
 from __future__ import annotations
 
@@ -42,78 +43,79 @@ class VoteLocks:
         Raises ``ChangeRefused`` if ECS does not protect so many tasks, unless the policy allows
         that, and ``Transient`` if the membership is unknown.
         """
-        seen = self._observer.observe(deployment)
+        cluster = self._observer.observe(deployment)
         for _ in range(_MOST_STEPS):
-            step = quorum_lock_step(seen, self._policy)
+            step = quorum_lock_step(cluster, self._policy)
             if step is None:
                 break
             self.apply(step)
-            seen = self._observer.observe(deployment)
-        if not seen.voters:
+            cluster = self._observer.observe(deployment)
+        if not cluster.voters:
             raise Transient(
-                f"no node returned the member list: {'; '.join(seen.unknown) or 'no response'}"
+                f"no node returned the member list: {'; '.join(cluster.unknown) or 'no response'}"
             )
-        held = [node for node in seen.voters if is_locked(node, seen.at)]
-        need = quorum(len(seen.voters))
-        if len(held) < need and not self._policy.allow_unlocked:
+        locked = [node for node in cluster.voters if is_locked(node, cluster.at)]
+        needed = quorum(len(cluster.voters))
+        if len(locked) < needed and not self._policy.allow_unlocked:
             raise ChangeRefused(
-                f"could lock only {len(held)} of the {need} voters needed for a quorum. ECS "
-                f"protects at most {seen.desired} tasks in this "
-                f"service{protected_by_others(seen)}. Run more tasks, or set raft.allow_unlocked"
+                f"could lock only {len(locked)} of the {needed} voters needed for a quorum. ECS "
+                f"protects at most {cluster.desired} tasks in this "
+                f"service{protected_by_others(cluster)}. Run more tasks, or set raft.allow_unlocked"
             )
-        return seen
+        return cluster
 
-    def step_towards_quorum(self, seen: ClusterObservation) -> None:
-        """Do the next step towards a locked quorum, if there is one."""
-        step = quorum_lock_step(seen, self._policy)
+    def step_towards_quorum(self, cluster: ClusterObservation) -> None:
+        """Apply the next lock or release that is needed to have a quorum of the voters locked, if
+        any."""
+        step = quorum_lock_step(cluster, self._policy)
         if step is None:
             return
         self.apply(step)
         if step.kind is StepKind.LOCK:
-            self._release_lost_votes(step.tasks)
+            self._unlock_former_voters(step.tasks)
 
-    def lock_all(self, seen: ClusterObservation) -> None:
+    def lock_all(self, cluster: ClusterObservation) -> None:
         """Lock every voter that ECS lets us lock. A quorum is locked already, so it does no harm if
         ECS refuses or does not answer."""
-        if (step := lock_all_step(seen, self._policy)) is not None:
+        if (step := lock_all_step(cluster, self._policy)) is not None:
             with contextlib.suppress(ChangeRefused, Transient):
                 self.apply(step)
 
-    def renew(self, seen: ClusterObservation) -> None:
+    def renew(self, cluster: ClusterObservation) -> None:
         """Renew the lock of every voter that has one."""
-        tasks = [node.task for node in locked_votes(seen) if node.task]
+        tasks = [node.task for node in locked_votes(cluster) if node.task]
         if tasks:
             self._protection.lock(tasks, self._policy.lock_minutes)
-            self._release_lost_votes(tasks)
+            self._unlock_former_voters(tasks)
 
-    def _release_lost_votes(self, tasks: Sequence[str]) -> None:
+    def _unlock_former_voters(self, tasks: Sequence[str]) -> None:
         """Release the locks that were just set on tasks that no longer vote.
 
         A handover may have removed a task's vote and then its lock since the observation. A
         handover that removes a vote later sees the lock and releases it itself.
         """
-        seen = self._observer.observe(None)
-        if seen.membership_unknown:
+        cluster = self._observer.observe(None)
+        if cluster.membership_unknown:
             return
-        lost = set(tasks) - {node.task for node in seen.voters}
-        nodes = [node for node in our_locks(seen) if node.task in lost]
+        former_voters = set(tasks) - {node.task for node in cluster.voters}
+        nodes = [node for node in our_locks(cluster) if node.task in former_voters]
         if nodes:
             self.release(nodes, "The task is no longer a voter.")
 
-    def keep_needed(self, seen: ClusterObservation) -> None:
-        """Between deployments, release the locks that nothing needs, also those that
-        an earlier execution left behind, and lock every vote if the votes follow the tasks."""
-        if unneeded := unneeded_locks(seen, self._policy):
+    def keep_needed(self, cluster: ClusterObservation) -> None:
+        """Release the locks that aren't needed between deployments, including any that an earlier
+        execution left behind. If ``raft.reconcile`` is on, also lock every voter."""
+        if unneeded := unneeded_locks(cluster, self._policy):
             self.release(unneeded)
         if self._policy.reconcile:
-            self.lock_all(without_locks(seen, unneeded))
+            self.lock_all(without_locks(cluster, unneeded))
 
     def release(self, nodes: Sequence[Node], reason: str = "The lock is no longer needed.") -> None:
         """Release our locks on these nodes."""
         self.apply(lock_step(StepKind.RELEASE, nodes, reason))
 
     def apply(self, step: Step) -> None:
-        """Do a lock or a release. Raises ``ChangeRefused``."""
+        """Turn ECS task protection on or off for the step's tasks. Raises ``ChangeRefused``."""
         if step.kind is StepKind.LOCK:
             self._protection.lock(step.tasks, self._policy.lock_minutes)
         else:

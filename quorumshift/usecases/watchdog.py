@@ -61,14 +61,14 @@ class EndedExecution:
     error: CaughtError
 
 
-def crashed_hook(function: str, error: str, message: str, attempts: int | None) -> HookResult:
+def build_crash_result(function: str, error: str, message: str, attempts: int | None) -> HookResult:
     """Build the failed result of a hook whose ``function`` ended with ``error``."""
     stage = next((name for name in HOOKS if function.endswith("-" + kebab(name))), function)
     reason = f"{function} failed without reporting a result ({error}: {message})"
-    if unmade := error == Transient.__name__:
+    if is_transient := error == Transient.__name__:
         waited = f"{attempts or 'all'} attempts of {_ATTEMPT_MINUTES} minutes each"
         reason = f"AWS did not respond after {waited}: {without_retry_hint(message)}"
-    return HookResult(stage, False, reason.rstrip(": "), unmade=unmade)
+    return HookResult(stage, False, reason.rstrip(": "), unmade=is_transient)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,9 +85,12 @@ class Watchdog:
     def after_handover(
         self, ended: EndedExecution, respond: Callable[[HookInvocation, HookResult], None]
     ) -> dict[str, str | None]:
-        """Resume the handover, or fail the hook that waits for it with ``respond``."""
-        given = HandoverInput.read(json.loads(ended.input or "{}"))
-        hook = HookInvocation(given.deployment, given.hook if awaits_answer(given) else "")
+        """Handle a handover execution that ended early: resume it, or call ``respond`` to fail its
+        hook."""
+        handover_input = HandoverInput.read(json.loads(ended.input or "{}"))
+        hook = HookInvocation(
+            handover_input.deployment, handover_input.hook if awaits_answer(handover_input) else ""
+        )
         handover = EndedHandover(
             execution=ended.arn,
             status=ended.status,
@@ -95,7 +98,7 @@ class Watchdog:
             resumed=ended.redrives,
             age=self.clock.now() - ended.started,
         )
-        decision = HandoverResumer(self.deployments, self.handovers).after(handover, hook)
+        decision = HandoverResumer(self.deployments, self.handovers).try_to_resume(handover, hook)
         if decision is Recovery.RESUME:
             self._publish(resumed(self.settings.service, hook.deployment, ended.arn))
         if decision is not Recovery.ANSWER:
@@ -109,7 +112,8 @@ class Watchdog:
     def after_deploy(
         self, ended: EndedExecution, finalizer: Finalizer, meter: TrafficMeter
     ) -> dict[str, str | bool]:
-        """Stop the execution's deployment, move the votes back, and notify the operator."""
+        """Clean up after a deploy execution that failed, timed out or was aborted: stop its
+        deployment, move the votes back to blue, and notify the operator."""
         since = datetime.fromtimestamp(ended.started, UTC).isoformat()
         if ended.status == _FAILED:
             deployment = self.deployments.of_execution(ended.arn, since)
@@ -121,16 +125,16 @@ class Watchdog:
             )
         progress = self.deployments.describe(deployment).progress if deployment else None
         result = finalizer.after_failure(ended.arn, since, deployment or "")
-        runs_on = result.runs_on and progress is Progress.RUNNING
-        if deployment and not runs_on and finalizer.needs_votes_back(deployment, progress):
+        still_running = result.runs_on and progress is Progress.RUNNING
+        if deployment and not still_running and finalizer.needs_votes_back(deployment, progress):
             self.handovers.hand_back(deployment)  # which also releases the locks
-        now = meter.complete(result)
+        status_text = meter.complete(result)
         if ended.status == _FAILED:  # its last state has already reported the cause
-            self._publish(cleaned_up(self.settings.service, ended.arn, now))
-            return {"touched": result.touched, "cause": now}
+            self._publish(cleaned_up(self.settings.service, ended.arn, status_text))
+            return {"touched": result.touched, "cause": status_text}
         cause = f"the execution {_ENDED[ended.status]} before it could clean up"
         state = DeployState(
-            data=self._request(ended),
+            data=self._parse_execution_input(ended),
             failure=CaughtError(ended.status, cause),
             execution=ExecutionRef(ended.arn),
             deployment=DeploymentRef(deployment or ""),
@@ -138,19 +142,24 @@ class Watchdog:
         request = state.known_request
         has_steps = any(check.is_pre_deploy for check in self.settings.checks)
         if has_steps and request and request.runs_pre_deploy:
-            now = now.replace("Nothing was touched", f"Nothing was deployed, but {STEPS_CONTINUE}")
-        outcome = Messages(self.settings.service).failed(state, now, result.touched)
+            status_text = status_text.replace(
+                "Nothing was touched", f"Nothing was deployed, but {STEPS_CONTINUE}"
+            )
+        outcome = Messages(self.settings.service).failed(state, status_text, result.touched)
         self.notifier.notify(outcome.notification)
         return {"touched": result.touched, "cause": outcome.cause}
 
-    def _request(self, ended: EndedExecution) -> dict[str, object]:
-        """The execution's data with its request, or empty if that cannot be read."""
+    def _parse_execution_input(self, ended: EndedExecution) -> dict[str, object]:
+        """Return ``{"request": ...}`` for the execution's input, or ``{}`` if that is missing or
+        invalid."""
         try:
-            given = json.loads(ended.input)
+            execution_input = json.loads(ended.input)
             return {
                 "request": to_json(
                     parse_request(
-                        given, self.settings.deployment_config, check_strategy=self.check_strategy
+                        execution_input,
+                        self.settings.deployment_config,
+                        check_strategy=self.check_strategy,
                     )
                 )
             }

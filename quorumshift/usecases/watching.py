@@ -38,7 +38,7 @@ from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
-from quorumshift.usecases.retries import describe_owner
+from quorumshift.usecases.retries import describe_with_superseded_reason
 from quorumshift.usecases.vote_locks import VoteLocks
 
 REASON_SECONDS = 5
@@ -61,13 +61,16 @@ class PollIntervals:
         """Read the intervals from the execution's data."""
         return cls(state.timing.poll_seconds, state.timing.deadline_seconds, state.seconds_saved)
 
-    def counted(self, before: _Look, missed: int) -> _Look:
-        """Add the waits since the previous poll to ``before``. ``missed``: the failed polls so
-        far."""
-        waits = 1 + missed - before.missed
-        saved = self.saved if before.early < MOST_EARLY else 0
-        waited = before.waited + self.poll_seconds * waits - saved
-        return replace(before, waited=waited, missed=missed, early=before.early + bool(saved))
+    def add_elapsed_time(self, previous: _Poll, missed: int) -> _Poll:
+        """Return the previous poll's result with the time since then added to ``waited``.
+
+        ``missed`` is the total number of failed polls, each of which cost another interval. Time
+        saved by waking up early is subtracted, for at most ``MOST_EARLY`` polls.
+        """
+        waits = 1 + missed - previous.missed
+        saved = self.saved if previous.early < MOST_EARLY else 0
+        waited = previous.waited + self.poll_seconds * waits - saved
+        return replace(previous, waited=waited, missed=missed, early=previous.early + bool(saved))
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +95,7 @@ class RollbackStatus:
     """How many polls an event has brought forward."""
 
 
-_Look = TypeVar("_Look", DeploymentObservation, RollbackStatus)
+_Poll = TypeVar("_Poll", DeploymentObservation, RollbackStatus)
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,52 +117,68 @@ class DeploymentMonitor:
     analyzer: MetricAnalyzer | None = None
     allows_degraded: bool = False
 
-    def look(
+    def poll(
         self,
         deployment: str,
         previous: DeploymentObservation | None,
-        pace: PollIntervals,
+        intervals: PollIntervals,
         missed: int = 0,
     ) -> DeploymentObservation:
-        """Observe the deployment, assess it, and keep a quorum of the votes locked.
+        """Observe the deployment, decide what happens next, and keep a quorum of the voters locked.
 
-        If AWS does not respond, the observation says so. ``missed``: the failed polls so far.
+        ``missed`` is the number of failed polls so far. If AWS doesn't respond, the error is
+        returned in the observation's ``unseen`` field.
         """
-        before = previous or DeploymentObservation(
-            self.clock.now(), 0, pace.deadline_seconds, Deployment(deployment, Progress.RUNNING)
+        baseline = previous or DeploymentObservation(
+            self.clock.now(),
+            0,
+            intervals.deadline_seconds,
+            Deployment(deployment, Progress.RUNNING),
         )
-        counted = replace(pace.counted(before, missed), unseen="")
+        timed = replace(intervals.add_elapsed_time(baseline, missed), unseen="")
         try:
-            fresh = self._ask_own(self._gather(deployment, counted), before.checks)
-            fresh = self.analyzer.look(fresh) if self.analyzer else fresh
+            fresh = self._run_custom_checks(
+                self._observe_deployment(deployment, timed), baseline.checks
+            )
+            fresh = self.analyzer.analyze(fresh) if self.analyzer else fresh
         except Transient as error:
-            fresh = replace(counted, at=self.clock.now(), unseen=str(error))
-        seen = interpret(fresh, previous, self.policy)
-        decision = seen.meaning.decision if seen.meaning and not seen.unseen else None
-        return self._keep_locks(seen) if decision is DeploymentDecision.WAIT else seen
+            fresh = replace(timed, at=self.clock.now(), unseen=str(error))
+        observation = interpret(fresh, previous, self.policy)
+        decision = (
+            observation.meaning.decision if observation.meaning and not observation.unseen else None
+        )
+        return (
+            self._maintain_locks(observation)
+            if decision is DeploymentDecision.WAIT
+            else observation
+        )
 
-    def _gather(self, deployment: str, counted: DeploymentObservation) -> DeploymentObservation:
-        """Read the stopped green tasks, the deployment and the evidence, in this order.
+    def _observe_deployment(
+        self, deployment: str, previous: DeploymentObservation
+    ) -> DeploymentObservation:
+        """Return ``previous`` updated with the current deployment, cluster, alarms and hook
+        results.
 
-        So a hook's reason is seen together with the end that it caused, and tasks that stopped
-        because of that end are not seen before it.
+        The order matters. Failed tasks are read before the deployment, so tasks stopped by a
+        rollback aren't mistaken for its cause. Hook results are read after it, so a failed
+        deployment comes with its reason.
         """
         failures = self.green.failures(deployment)
-        described = self.deployments.describe(deployment)
+        details = self.deployments.describe(deployment)
         cluster = self.observer.observe(deployment)
         policy = relax_for_old_nodes(cluster, self.policy) if self.allows_degraded else self.policy
         return replace(
-            counted,
+            previous,
             at=self.clock.now(),
-            deployment=described,
+            deployment=details,
             alarms=self.alarms.describe(),
             failures=failures,
-            checks=self._answers(described),
+            checks=self._read_hook_results(details),
             cluster=cluster,
             verdict=assess(cluster, policy),
         )
 
-    def _answers(self, deployment: Deployment) -> tuple[HookResult, ...]:
+    def _read_hook_results(self, deployment: Deployment) -> tuple[HookResult, ...]:
         """Read the hook results, and wait briefly for the failure that ended the deployment."""
         checks = self.evidence.read(deployment.id)
         for _ in range(REASON_SECONDS if deployment.ended_by is EndedBy.CHECK else 0):
@@ -169,97 +188,112 @@ class DeploymentMonitor:
             checks = self.evidence.read(deployment.id)
         return checks
 
-    def _ask_own(
-        self, fresh: DeploymentObservation, before: tuple[HookResult, ...]
+    def _run_custom_checks(
+        self, observation: DeploymentObservation, previous_results: tuple[HookResult, ...]
     ) -> DeploymentObservation:
-        """Run the team's own checks after a traffic step. ``before``: the results at the previous
-        poll, because new evidence takes a while to become readable."""
+        """Run the user's ``[[checks]]`` once per traffic step, and add the result to the
+        observation.
+
+        ``previous_results`` come from the last poll, because the evidence log may not show them
+        yet.
+        """
         if self.own is None:
-            return fresh
-        asked = [check for check in before if check.name == BETWEEN_STEPS]
-        known = answers_that_count((*fresh.checks, *asked))
-        if not is_due(fresh.deployment, known):
-            return replace(fresh, checks=known)
-        found = self.own.ask(fresh.deployment, HookResult(BETWEEN_STEPS, True, ""))
+            return observation
+        step_results = [check for check in previous_results if check.name == BETWEEN_STEPS]
+        results = answers_that_count((*observation.checks, *step_results))
+        if not is_due(observation.deployment, results):
+            return replace(observation, checks=results)
+        result = self.own.ask(observation.deployment, HookResult(BETWEEN_STEPS, True, ""))
         try:
-            self.evidence.write(fresh.deployment.id, found)
+            self.evidence.write(observation.deployment.id, result)
         except Transient as error:  # the observation keeps it too
             logger.warning("Could not write to the evidence log: %s", error)
-        if not found.passed:  # votes may have moved meanwhile, and then a stop may come too late
-            fresh = self._gather(fresh.deployment.id, fresh)
-        return replace(fresh, checks=answers_that_count((*fresh.checks, *asked, found)))
+        if not result.passed:  # votes may have moved meanwhile, and then a stop may come too late
+            observation = self._observe_deployment(observation.deployment.id, observation)
+        return replace(
+            observation, checks=answers_that_count((*observation.checks, *step_results, result))
+        )
 
-    def look_at_rollback(
-        self, deployment: str, last: RollbackStatus | None, pace: PollIntervals, missed: int = 0
+    def poll_rollback(
+        self,
+        deployment: str,
+        last: RollbackStatus | None,
+        intervals: PollIntervals,
+        missed: int = 0,
     ) -> RollbackStatus:
         """Poll the rollback, and start a reverse handover if the votes are not with blue. If AWS
         does not respond, the decision is to wait.
 
         Raises ``RollbackFailed`` or ``CannotRollBack`` if the operator must act.
         """
-        before = last or RollbackStatus(RollbackDecision.WAIT, "", 0, None, None, None)
-        counted = pace.counted(before, missed)
+        previous = last or RollbackStatus(RollbackDecision.WAIT, "", 0, None, None, None)
+        status = intervals.add_elapsed_time(previous, missed)
         try:
-            return self._undone(deployment, counted, pace)
+            return self._advance_rollback(deployment, status, intervals)
         except Transient as error:
             reason = f"could not check the rollback's status: {error}"
-            if counted.waited >= pace.deadline_seconds:
-                raise _unfinished(deployment, reason) from error
-            return replace(counted, decision=RollbackDecision.WAIT, reason=reason)
+            if status.waited >= intervals.deadline_seconds:
+                raise _build_rollback_failed_error(deployment, reason) from error
+            return replace(status, decision=RollbackDecision.WAIT, reason=reason)
 
-    def _undone(
-        self, deployment: str, counted: RollbackStatus, pace: PollIntervals
+    def _advance_rollback(
+        self, deployment: str, status: RollbackStatus, intervals: PollIntervals
     ) -> RollbackStatus:
-        described, over = describe_owner(self.deployments, deployment)
-        undo = self.deployments.describe(described.undone_by) if described.undone_by else None
-        seen = RollbackObservation(
-            waited=counted.waited,
-            deadline=pace.deadline_seconds,
-            deployment=described,
-            undo=undo,
+        """Observe the rollback, start moving the votes back to blue if needed, and return its
+        status.
+
+        Raises ``CannotRollBack`` or ``RollbackFailed`` if the rollback can't finish.
+        """
+        details, superseded_reason = describe_with_superseded_reason(self.deployments, deployment)
+        rollback = self.deployments.describe(details.undone_by) if details.undone_by else None
+        observation = RollbackObservation(
+            waited=status.waited,
+            deadline=intervals.deadline_seconds,
+            deployment=details,
+            undo=rollback,
             cluster=self.observer.observe(deployment),
             reverse_handovers=self.handovers.state(deployment),
             minimum_voters=self.policy.minimum_voters,
-            superseded=over,
+            superseded=superseded_reason,
         )
-        meaning: RollbackAssessment = assess_rollback(seen)
-        if meaning.decision is RollbackDecision.REVERSE_HANDOVER:
+        assessment: RollbackAssessment = assess_rollback(observation)
+        if assessment.decision is RollbackDecision.REVERSE_HANDOVER:
             self.handovers.hand_back(deployment)
-        if meaning.decision is RollbackDecision.FAILED:
-            if described.unstoppable:
-                raise _goes_on(deployment, seen.cluster)
-            raise _unfinished(deployment, meaning.reason)
+        if assessment.decision is RollbackDecision.FAILED:
+            if details.unstoppable:
+                raise _build_cannot_roll_back_error(deployment, observation.cluster)
+            raise _build_rollback_failed_error(deployment, assessment.reason)
         return RollbackStatus(
-            meaning.decision,
-            meaning.reason,
-            seen.waited,
-            described.undone_by,
-            described,
-            seen.cluster,
-            counted.missed,
-            counted.early,
+            assessment.decision,
+            assessment.reason,
+            observation.waited,
+            details.undone_by,
+            details,
+            observation.cluster,
+            status.missed,
+            status.early,
         )
 
-    def _keep_locks(self, seen: DeploymentObservation) -> DeploymentObservation:
-        """Keep a quorum locked before and after the handover. During it the handover does that
-        itself.
+    def _maintain_locks(self, observation: DeploymentObservation) -> DeploymentObservation:
+        """Keep a quorum of the voters locked, and renew the locks well before they expire.
 
-        Locks are renewed three times in their life, measured by the waits that were counted.
+        This does nothing until ``BeforeInstall`` has taken the first locks, or during the handover,
+        which manages the locks itself.
         """
-        began = seen.deployment.stage("BeforeInstall") is StageStatus.DONE
-        handing_over = seen.deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
-        if not began or handing_over or seen.cluster is None:
-            return seen
-        third = max(1, self.policy.lock_minutes * 60 // RENEWED_TIMES)
+        has_locked = observation.deployment.stage("BeforeInstall") is StageStatus.DONE
+        handing_over = observation.deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+        if not has_locked or handing_over or observation.cluster is None:
+            return observation
+        renewal_seconds = max(1, self.policy.lock_minutes * 60 // RENEWED_TIMES)
         try:
-            self.locks.step_towards_quorum(seen.cluster)
-            if seen.waited - seen.renewed >= third:
-                self.locks.renew(seen.cluster)
-                return replace(seen, renewed=seen.waited)
+            self.locks.step_towards_quorum(observation.cluster)
+            if observation.waited - observation.renewed >= renewal_seconds:
+                self.locks.renew(observation.cluster)
+                return replace(observation, renewed=observation.waited)
         except (ChangeRefused, Transient) as error:
             # The next poll tries again, and the handover does not continue without locks.
             logger.warning("Could not set or renew the locks: %s", error)
-        return seen
+        return observation
 
     def stop(self, deployment: str, last: DeploymentObservation | None) -> tuple[bool, Deployment]:
         """Stop a deployment and roll it back. Returns whether it was still running, and its state
@@ -268,21 +302,25 @@ class DeploymentMonitor:
         Raises ``CannotRollBack`` if the ``last`` poll found it past both its deadline and its point
         of no return.
         """
-        described = self.deployments.describe(deployment)
-        if described.progress is not Progress.RUNNING:
-            return False, described
-        if last and last.waited >= last.deadline and must_go_on(described, last.cluster):
-            raise _goes_on(deployment, last.cluster)
+        details = self.deployments.describe(deployment)
+        if details.progress is not Progress.RUNNING:
+            return False, details
+        if last and last.waited >= last.deadline and must_go_on(details, last.cluster):
+            raise _build_cannot_roll_back_error(deployment, last.cluster)
         self.deployments.stop(deployment)
         return True, self.deployments.describe(deployment)
 
 
-def _goes_on(deployment: str, seen: ClusterObservation | None) -> CannotRollBack:
-    protected = protected_by_others(seen) if seen else ""
+def _build_cannot_roll_back_error(
+    deployment: str, cluster: ClusterObservation | None
+) -> CannotRollBack:
+    """Build the error for a deployment that has passed its point of no return."""
+    protected = protected_by_others(cluster) if cluster else ""
     return CannotRollBack(
         f"the votes cannot be moved back to the old tasks of {deployment}{protected}"
     )
 
 
-def _unfinished(deployment: str, reason: str) -> RollbackFailed:
+def _build_rollback_failed_error(deployment: str, reason: str) -> RollbackFailed:
+    """Build the error for a rollback that didn't finish."""
     return RollbackFailed(f"the rollback of {deployment} did not finish: {reason}")

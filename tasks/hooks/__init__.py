@@ -7,48 +7,58 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
-from quorumshift.engines.blue_green import Hook, blue_green
-from quorumshift.usecases.hooks import HookInvocation, ask, log
-from quorumshift.usecases.retries import describe_asked
+from quorumshift.engines.blue_green import Hook, require_blue_green
+from quorumshift.usecases.hooks import HookInvocation, record_result, run_hook
+from quorumshift.usecases.retries import describe_hook_deployment
 from quorumshift.wiring import Wiring
-from tasks.wiring import Handler, answers_ping, engine, evidence, hook_answers, patience, wiring
+from tasks.wiring import Handler, answers_ping, engine, evidence, hook_answers, retry_budget, wiring
 
 
-def hook(stage: str, check: Callable[[Wiring, HookInvocation], HookResult | None]) -> Handler:
-    """Build the handler of one hook.
+def build_hook_handler(
+    stage: str, check: Callable[[Wiring, HookInvocation], HookResult | None]
+) -> Handler:
+    """Build the Lambda handler that runs ``check`` at one lifecycle stage.
 
     ``check`` returns ``None`` if something else sends the result later. It is skipped in a
     rollback, which nothing may stop.
     """
 
-    def checked(invocation: HookInvocation) -> HookResult | None:
-        w = wiring()
-        deployment = describe_asked(w.deployments, invocation.deployment)
-        if deployment.undoes or deployment.founds:
-            what = (
+    def run_check(invocation: HookInvocation) -> HookResult | None:
+        """Run the check, unless the deployment is a rollback, creates the service or has already
+        ended."""
+        app = wiring()
+        deployment = describe_hook_deployment(app.deployments, invocation.deployment)
+        if deployment.undoes or deployment.creates_service:
+            purpose = (
                 f"is the rollback of {deployment.undoes}"
                 if deployment.undoes
                 else "creates the service"
             )
-            return HookResult(stage, True, f"checks were skipped because this deployment {what}")
+            return HookResult(stage, True, f"checks were skipped because this deployment {purpose}")
         if deployment.progress is not Progress.RUNNING:  # the engine invoked the hook late
             return HookResult(
                 stage, False, f"{WAS_STOPPED}, so the checks were skipped", consequence=True
             )
         if deployment.allows_degraded:
             invocation = replace(invocation, allows_degraded=True)
-        return check(w, invocation)
+        return check(app, invocation)
 
     def log_failure(deployment: str, reason: str) -> None:
-        log(deployment, HookResult(stage, False, reason), evidence, patience(None))
+        """Write the reason for this hook's failure to the evidence log."""
+        record_result(deployment, HookResult(stage, False, reason), evidence, retry_budget(None))
 
     @answers_ping
     def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-        def run(invocation: HookInvocation) -> dict[str, Any]:
-            answers, retries = hook_answers(), patience(context)
-            return ask(stage, invocation, answers, evidence, lambda _: checked(invocation), retries)
+        """Pass the event to the engine, which runs the hook and builds the response."""
 
-        invoked = Hook(stage, run, log_failure, lambda: wiring().handover_ports)
-        return blue_green(engine()).handle_hook(invoked, event)
+        def run_and_report(invocation: HookInvocation) -> dict[str, Any]:
+            """Run the check with retries, then record and report its result."""
+            answers, retries = hook_answers(), retry_budget(context)
+            return run_hook(
+                stage, invocation, answers, evidence, lambda _: run_check(invocation), retries
+            )
+
+        invoked = Hook(stage, run_and_report, log_failure, lambda: wiring().handover_ports)
+        return require_blue_green(engine()).handle_hook(invoked, event)
 
     return handler

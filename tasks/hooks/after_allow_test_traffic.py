@@ -5,11 +5,13 @@ A deployment that needs an approval waits here, until the operator approves or r
 
 from __future__ import annotations
 
-from tasks.hooks import hook
+from tasks.hooks import build_hook_handler
 
-handler = hook(
+handler = build_hook_handler(
     "AfterAllowTestTraffic",
-    lambda w, asked: w.approval_gate.before_traffic(
-        w.deployments.describe(asked.deployment), asked.execution, w.checks.after_allow_test_traffic
+    lambda app, invocation: app.approval_gate.before_traffic(
+        app.deployments.describe(invocation.deployment),
+        invocation.execution,
+        app.checks.after_allow_test_traffic,
     ),
 )

@@ -10,21 +10,25 @@ from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import Transient
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring
-from tasks.hooks import hook
+from tasks.hooks import build_hook_handler
 
 
-def _start(w: Wiring, invocation: HookInvocation) -> HookResult | None:
-    if problem := w.find_unshifted_traffic(invocation.deployment):
+def _start_handover(app: Wiring, invocation: HookInvocation) -> HookResult | None:
+    """Start the handover once green has all the traffic, good metrics and any required approval.
+
+    Returns a failed result if it can't start, or ``None`` if the hook will get its result later.
+    """
+    if problem := app.find_unshifted_traffic(invocation.deployment):
         return HookResult("AfterAllowTraffic", False, problem)
-    deployment = w.deployments.describe(invocation.deployment)
-    if not w.votes_may_move(deployment):
+    deployment = app.deployments.describe(invocation.deployment)
+    if not app.votes_may_move(deployment):
         raise Transient("the metric checks have not yet passed with all traffic on green")
-    if not w.approval_gate.before_handover(deployment, invocation.execution):
+    if not app.approval_gate.before_handover(deployment, invocation.execution):
         return None  # `quorumshift approve` starts the handover, and `reject` fails the hook
-    if w.handovers.start(invocation.deployment, invocation.execution, Colour.GREEN):
+    if app.handovers.start(invocation.deployment, invocation.execution, Colour.GREEN):
         return None
     reason = "another invocation of this hook has already started a handover"
     return HookResult("AfterAllowTraffic", False, reason)
 
 
-handler = hook("AfterAllowTraffic", _start)
+handler = build_hook_handler("AfterAllowTraffic", _start_handover)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
-from tasks.hooks import hook
+from tasks.hooks import build_hook_handler
 
-handler = hook("AfterInstall", lambda w, asked: w.checks.after_install(asked.deployment))
+handler = build_hook_handler(
+    "AfterInstall", lambda app, invocation: app.checks.after_install(invocation.deployment)
+)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from tasks.hooks import hook
+from tasks.hooks import build_hook_handler
 
-handler = hook(
+handler = build_hook_handler(
     "BeforeAllowTraffic",
-    lambda w, asked: w.checks.allow_degraded(asked.allows_degraded).before_allow_traffic(
-        asked.deployment
-    ),
+    lambda app, invocation: app.checks.allow_degraded(
+        invocation.allows_degraded
+    ).before_allow_traffic(invocation.deployment),
 )

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from tasks.hooks import hook
+from tasks.hooks import build_hook_handler
 
-handler = hook(
+handler = build_hook_handler(
     "BeforeInstall",
-    lambda w, asked: w.checks.allow_degraded(asked.allows_degraded).before_install(
-        asked.deployment
+    lambda app, invocation: app.checks.allow_degraded(invocation.allows_degraded).before_install(
+        invocation.deployment
     ),
 )

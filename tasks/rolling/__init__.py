@@ -1,1 +1,1 @@
-"""The handlers that rolling deployments have of their own. ``FunctionSpec.module`` names them."""
+"""The Lambda handlers specific to rolling deployments. ``FunctionSpec.module`` selects them."""

@@ -12,8 +12,12 @@ from tasks.wiring import answers_ping
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.deployment``. Raises ``DeploymentActive`` and ``DeploymentRefused``."""
-    data = DeployState.read(event)
-    records = deployments(data)
+    """Record the rolling deployment, update the ECS services, and return the result for
+    ``$.deployment``.
+
+    Raises ``DeploymentActive`` and ``DeploymentRefused``.
+    """
+    state = DeployState.read(event)
+    records = deployments(state)
     with records.executor.log.batch():
-        return create_deployment(records, data)
+        return create_deployment(records, state)

@@ -12,7 +12,8 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Takes and returns the same data as ``tasks/keep.py``."""
+    """Run the guard's scheduled reconciliation, report any problems, and return its
+    ``PeriodicResult``."""
     return run_and_report(
         lambda: reconcile(is_scheduled=True, maintains=True),
         context,

@@ -1,4 +1,4 @@
-"""State ``MakeRoom``: has the execution in the way roll back, and waits for that."""
+"""State ``MakeRoom``: rolls back the deployment that this one replaces, and waits for it."""
 
 from __future__ import annotations
 
@@ -13,6 +13,10 @@ from tasks.wiring import answers_ping
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.room``. Raises ``DeploymentActive``."""
-    data = DeployState.read(event)
-    return dict(to_json(make_room(deployments(data), data)))
+    """Ask the deployment in progress to roll back, and return whether this one may start for
+    ``$.room``.
+
+    Raises ``DeploymentActive``.
+    """
+    state = DeployState.read(event)
+    return dict(to_json(make_room(deployments(state), state)))

@@ -12,6 +12,7 @@ from tasks.wiring import answers_ping
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.outcome``, with ``"touched"`` and ``"held"``."""
-    data = DeployState.read(event)
-    return end_failed_execution(deployments(data), data)
+    """Roll back or hold a failed execution's deployment, notify the operator, and return the result
+    for ``$.outcome``."""
+    state = DeployState.read(event)
+    return end_failed_execution(deployments(state), state)

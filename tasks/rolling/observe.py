@@ -1,5 +1,4 @@
-"""State ``Observe``: for a command it also checks that the guarded cluster is the one that
-answers."""
+"""State ``Observe``: observes the cluster for the CLI, and checks that it's the guarded one."""
 
 from __future__ import annotations
 
@@ -29,12 +28,15 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Observe the cluster, and check its identity. Takes and returns the same data as
-    ``tasks/observe.py``, but see ``ACTIVITY_SINCE``."""
-    wired = wiring()
+    """Observe the cluster like ``tasks/observe.py``, and check it against the stored cluster
+    identity.
+
+    If the event has ``ACTIVITY_SINCE``, report the deployment activity since that time instead.
+    """
+    app = wiring()
     fleet = deployments().fleet
     if ACTIVITY_SINCE in event:
-        if wired.settings.observe_only:
+        if app.settings.observe_only:
             return {"refusal": REFUSAL}
         given_up = fleet.given_up_since(float(event[ACTIVITY_SINCE]))
         active = deployments().active() or ""
@@ -49,10 +51,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             raise
         # `status` must show the nodes without the table, and says itself that it lacks that.
         identity = Identity()
-        observation = wired.observer.of_roster(fleet.roster(None))
+        observation = app.observer.of_roster(fleet.roster(None))
         state = ClusterState(observation, stopped=False, release=StackRelease(VERSION, KEYS))
-    static = (
-        () if wired.settings.manages_members else fleet.tasks(fleet.services(), deploying=False)[1]
+    static_nodes = (
+        () if app.settings.manages_members else fleet.tasks(fleet.services(), deploying=False)[1]
     )
-    cluster = recognised(derive_facts(state.cluster, wired.dialect, wired.policy), identity, static)
-    return dict(to_json(replace(state, cluster=cluster, lock_minutes=wired.policy.lock_minutes)))
+    cluster = recognised(
+        derive_facts(state.cluster, app.dialect, app.policy), identity, static_nodes
+    )
+    return dict(to_json(replace(state, cluster=cluster, lock_minutes=app.policy.lock_minutes)))

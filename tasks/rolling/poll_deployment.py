@@ -1,4 +1,4 @@
-"""State ``PollDeployment``, and those of the phases in which it waits: follows the deployment."""
+"""State ``PollDeployment``, and the states of the other phases: advances a rolling deployment."""
 
 from __future__ import annotations
 
@@ -11,19 +11,20 @@ from quorumshift.domain.text import as_json
 from quorumshift.guard.decisions import snapshots
 from quorumshift.guard.model.carried import pack_poll
 from quorumshift.guard.model.memory import Poll
-from tasks.rolling.wiring import follow
+from tasks.rolling.wiring import advance_deployment
 from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.observation``, after ``pollSeconds`` at most."""
-    data = DeployState.read(event)
-    last = data.optional(Poll, "observation")
+    """Run the guard's control loop for up to ``pollSeconds``, log the metrics, and return the
+    deployment's status for ``$.observation``."""
+    state = DeployState.read(event)
+    previous = state.optional(Poll, "observation")
     first = Poll.first(
-        data.deployment.id, wiring().clock.now(), data.timing.deadline_seconds, Phase.REPLACING
+        state.deployment.id, wiring().clock.now(), state.timing.deadline_seconds, Phase.REPLACING
     )
-    poll = follow(data, last or first)
-    print(as_json(poll_metrics(wiring().settings.store, poll, last), indent=None))
-    again = {"triesSnapshot": True} if snapshots.is_due(poll, data.saved) else {}
+    poll = advance_deployment(state, previous or first)
+    print(as_json(poll_metrics(wiring().settings.store, poll, previous), indent=None))
+    again = {"triesSnapshot": True} if snapshots.is_due(poll, state.saved) else {}
     return {**pack_poll(poll, event, "observation"), **again}

@@ -14,7 +14,7 @@ from quorumshift.guard.ending import hold_if_stuck
 from quorumshift.guard.model.carried import pack_poll
 from quorumshift.guard.model.memory import WAIT, Poll
 from quorumshift.usecases.watching import RollbackStatus
-from tasks.rolling.wiring import deployments, follow
+from tasks.rolling.wiring import advance_deployment, deployments
 from tasks.wiring import answers_ping, wiring
 
 _SWAPPED = {Colour.BLUE: Colour.GREEN, Colour.GREEN: Colour.BLUE, Colour.NONE: Colour.NONE}
@@ -23,20 +23,23 @@ _SWAPPED = {Colour.BLUE: Colour.GREEN, Colour.GREEN: Colour.BLUE, Colour.NONE: C
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Poll the rollback, and return how far it is. → ``$.rollback``. Raises ``RollbackFailed`` and
-    ``DeploymentHeld``."""
+    """Run the guard's control loop for the rollback, and return its status for ``$.rollback``.
+
+    There's nothing to roll back if a later deployment has replaced this one. Raises
+    ``RollbackFailed`` and ``DeploymentHeld``.
+    """
     state = DeployState.read(event)
     deployment_id = state.deployment.id
-    forward = state.optional(Poll, "observation")
-    if forward and forward.deployment.replaced_by:
-        done = RollbackStatus(RollbackDecision.DONE, "", 0, None, forward.deployment, None)
+    deployment_poll = state.optional(Poll, "observation")
+    if deployment_poll and deployment_poll.deployment.replaced_by:
+        done = RollbackStatus(RollbackDecision.DONE, "", 0, None, deployment_poll.deployment, None)
         return dict(to_json(done))
-    last = Poll.first(
+    previous = Poll.first(
         deployment_id, wiring().clock.now(), state.timing.deadline_seconds, Phase.ROLLING_BACK
     )
     if stored := table(event, "rollback").get("poll"):  # an earlier release stored no phase
-        last = replace(from_json(Poll, stored), phase=Phase.ROLLING_BACK)
-    poll = follow(state, last)
+        previous = replace(from_json(Poll, stored), phase=Phase.ROLLING_BACK)
+    poll = advance_deployment(state, previous)
     hold_if_stuck(deployments(state), poll)
     cluster = poll.cluster
     if cluster:

@@ -1,4 +1,4 @@
-"""Called by ``quorumshift recover``: the cluster that comes of it is the guarded one."""
+"""Called by ``quorumshift recover``: recovers a lost quorum, and guards the resulting cluster."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from tasks.wiring import answers_ping
 
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
-    """Takes and returns the same data as ``tasks/recover.py``."""
+    """Plan or run a recovery like ``tasks/recover.py``. Before running one, clear the stored
+    cluster identity so that the guard accepts the recovered cluster, and log the operator's
+    override."""
     if event.get("way"):  # first, because the function may die when the new cluster is up
         deployments().executor.execute(Append(Journal.IDENTITY, Identity()))
         deployments("operator").executor.execute(Overrule("recover"))

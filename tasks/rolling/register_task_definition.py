@@ -13,9 +13,12 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.revision``, of the first service that is deployed. Raises ``DeploymentRefused``."""
-    data = DeployState.read(event)
-    registrar = Registrar(deployments(data), wiring().definitions)
+    """Choose the revisions to deploy, and return the first service's for ``$.revision``.
+
+    Raises ``DeploymentRefused`` if ECS can't replace one node at a time.
+    """
+    state = DeployState.read(event)
+    registrar = Registrar(deployments(state), wiring().definitions)
     return registrar.revision_for(
-        data, lambda request: register({**event, "request": request}, context)
+        state, lambda request: register({**event, "request": request}, context)
     )

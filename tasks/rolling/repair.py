@@ -1,4 +1,4 @@
-"""State ``Repair``: moves the votes to where the tasks are, while no deployment does."""
+"""State ``Repair``: keeps the voters in sync with the tasks when no deployment is doing so."""
 
 from __future__ import annotations
 
@@ -10,24 +10,32 @@ from quorumshift.guard.decisions.duties.idle import is_watch
 from quorumshift.guard.decisions.pacing import LONGEST_POLL
 from quorumshift.guard.model.knowledge import Invocation
 from quorumshift.guard.model.memory import Poll, Repairing
-from tasks.rolling.wiring import deployments, run
+from tasks.rolling.wiring import deployments, run_routine
 from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.repair``. Raises ``Transient``."""
+    """Run one round of repairing or watching the cluster outside a deployment. Return whether it's
+    done, or how long to pause, for ``$.repair``.
+
+    Raises ``Transient``.
+    """
     now = wiring().clock.now()
-    name = str(table(event, "execution").get("name"))
-    last = (
+    execution_name = str(table(event, "execution").get("name"))
+    previous = (
         from_json(Repairing, event["repair"])
         if event.get("repair")
         else Repairing(Poll.without_execution(now))
     )
-    invocation = Invocation(now, last.poll, LONGEST_POLL, execution=name, polls=last.polls)
-    routine = routines.WATCH if is_watch(name) else routines.REPAIR
+    invocation = Invocation(
+        now, previous.poll, LONGEST_POLL, execution=execution_name, polls=previous.polls
+    )
+    routine = routines.WATCH if is_watch(execution_name) else routines.REPAIR
     if wiring().settings.observe_only:
         routine = routines.OBSERVE_CLOSELY
-    known = run(routine, invocation, deployments(execution=name))
-    pause = known.notes.next_poll
-    return dict(to_json(Repairing(known.poll, last.polls + 1, pause or 0, done=pause is None)))
+    knowledge = run_routine(routine, invocation, deployments(execution=execution_name))
+    pause = knowledge.notes.next_poll
+    return dict(
+        to_json(Repairing(knowledge.poll, previous.polls + 1, pause or 0, done=pause is None))
+    )

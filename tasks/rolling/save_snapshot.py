@@ -9,20 +9,24 @@ from quorumshift.domain.recovery.retention import DAILY
 from quorumshift.guard.backups import save_if_due
 from quorumshift.guard.starting import save_snapshot
 from tasks.rolling.wiring import deployments
-from tasks.save_snapshot import TO_CLEAN_UP
+from tasks.save_snapshot import CLEANUP_SECONDS
 from tasks.save_snapshot import handler as save
 from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
-    """→ ``$.saved``. ``quorumshift recover`` calls it too, with an ``address``."""
+    """Save a snapshot for a deployment, and return the result for ``$.saved``.
+
+    The daily schedule also invokes this, and so does ``quorumshift recover``, with a voter's
+    ``address``.
+    """
     if event.get("address"):
         return save(event, context)
-    seconds = context.get_remaining_time_in_millis() / 1000 - TO_CLEAN_UP
+    seconds = context.get_remaining_time_in_millis() / 1000 - CLEANUP_SECONDS
     if event.get(DAILY):
         save_if_due(deployments("schedule").executor, seconds)
         return {}
-    data = DeployState.read(event)
-    until = wiring().clock.now() + seconds
-    return save_snapshot(deployments(data), data, until)
+    state = DeployState.read(event)
+    deadline = wiring().clock.now() + seconds
+    return save_snapshot(deployments(state), state, deadline)

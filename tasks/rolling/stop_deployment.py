@@ -12,6 +12,9 @@ from tasks.wiring import answers_ping
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.stop``. Raises ``DeploymentHeld`` if nothing goes back."""
-    data = DeployState.read(event)
-    return stop_deployment(deployments(data), data)
+    """Start rolling the deployment back, and return the result for ``$.stop``.
+
+    Raises ``DeploymentHeld`` if the deployment is held for the operator instead.
+    """
+    state = DeployState.read(event)
+    return stop_deployment(deployments(state), state)

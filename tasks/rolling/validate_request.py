@@ -15,7 +15,11 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """As ``tasks/validate_request.py``."""
+    """Validate a rolling deployment's request, and return the execution's initial data.
+
+    Besides what ``tasks/validate_request.py`` accepts, a request may restart one service or follow
+    a deployment that another tool started.
+    """
     settings = wiring().settings
     if settings.observe_only:
         raise InvalidRequest(REFUSAL)

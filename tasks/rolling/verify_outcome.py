@@ -1,5 +1,5 @@
-"""State ``VerifyOutcome``: the last poll has seen the cluster whole and locked. This measures what
-runs."""
+"""State ``VerifyOutcome``: reports what is running. The last poll has already found the cluster
+healthy and locked."""
 
 from __future__ import annotations
 
@@ -23,26 +23,31 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Measure what runs, and word the success. → ``$.outcome``."""
-    measurements, state, superseded_by = measured(event)
+    """Check what is running after the deployment, and return the success report for
+    ``$.outcome``."""
+    measurements, state, superseded_by = measure_outcome(event)
     return {**to_json(wiring().messages.deployed(state, superseded_by)), **measurements}
 
 
-def measured(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState, str]:
-    """Return what is there now, the execution's data with that, and the deployment that has
-    superseded this one, if any."""
-    wired = wiring()
+def measure_outcome(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState, str]:
+    """Collect the check results, the cluster's health and the running revisions for the final
+    report.
+
+    Returns those measurements, the execution's state with them added, and the ID of any deployment
+    that superseded this one.
+    """
+    app = wiring()
     state = DeployState.read(event)
     checks = state.observation.checks or ()
     with contextlib.suppress(Transient):  # the polls have seen nearly all
-        checks = answers_that_count((*wired.evidence().read(state.deployment.id), *checks))
-    judged = wired.observer.judge_once(None)
-    healthy = derive_facts(judged.observation, wired.dialect, wired.policy).health.healthy
+        checks = answers_that_count((*app.evidence().read(state.deployment.id), *checks))
+    health = app.observer.judge_once(None)
+    healthy = derive_facts(health.observation, app.dialect, app.policy).health.healthy
     services = deployments().fleet.survey()
     cache = last_cache(event)
     measurements = {
-        "checks": to_json((*checks, *_last_comparison(state))),
-        "cluster": to_json(judged.verdict),
+        "checks": to_json((*checks, *_report_data_comparison(state))),
+        "cluster": to_json(health.verdict),
         "serving": what_runs(state, services, {str(node.task) for node in healthy}),
     }
     if cache and cache.record.status is Status.SUCCEEDED:
@@ -55,8 +60,9 @@ def measured(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState, str]:
     return measurements, DeployState.read({**event, "outcome": measurements}), superseded_by
 
 
-def _last_comparison(state: DeployState) -> tuple[HookResult, ...]:
-    """Return the comparison of the copies with which the deployment has succeeded."""
+def _report_data_comparison(state: DeployState) -> tuple[HookResult, ...]:
+    """Return a successful deployment's last comparison of the nodes' data as a passed check, if it
+    made one."""
     poll = state.optional(Poll, "observation")
     compared = poll.memory.copies if poll and poll.phase is Phase.DEPLOYED else None
     return (HookResult("Copies of the data", True, compared.result.sentence),) if compared else ()

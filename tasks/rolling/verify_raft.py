@@ -9,18 +9,22 @@ from quorumshift.domain.errors import ClusterUnsafe
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.guard.decisions.advice import takes_a_fix
 from quorumshift.guard.starting import is_repair
-from tasks.rolling.wiring import deployments, observe
+from tasks.rolling.wiring import deployments, observe_cluster
 from tasks.verify_raft import handler as verify
 from tasks.wiring import answers_ping
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.verification``. A deployment that has begun, or that repairs something, needs no
-    healthy cluster: each release is checked by itself."""
-    known = observe()
-    facts = known.observation.facts
-    if takes_a_fix(known.observation, known.limits) or is_repair(
+    """Check the cluster's health before a rolling deployment, and return the verdict for
+    ``$.verification``.
+
+    A deployment that has already begun, or that repairs the cluster, doesn't need a healthy
+    cluster, because the guard checks again before it unlocks each node.
+    """
+    knowledge = observe_cluster()
+    facts = knowledge.observation.facts
+    if takes_a_fix(knowledge.observation, knowledge.limits) or is_repair(
         deployments(), DeployState.read(event)
     ):
         return dict(to_json(facts.verdict))

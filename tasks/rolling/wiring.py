@@ -24,18 +24,21 @@ if TYPE_CHECKING:
     from quorumshift.usecases.periodic import PeriodicResult
 
 
-def deployments(asker: DeployState | str = "guard", execution: str = "") -> RollingDeployments:
-    """Return the records and the services. ``asker``: the execution or the cause that they
-    serve."""
+def deployments(requester: DeployState | str = "guard", execution: str = "") -> RollingDeployments:
+    """Return the guard's interface to its deployment records and ECS services.
+
+    Its actions are logged as requested by ``requester``: an execution's initiator, or a cause such
+    as "schedule".
+    """
     records = cast("RollingDeployments", wiring().deployments)
-    if isinstance(asker, str):
-        return records.asked_by(asker, execution)
-    request = asker.known_request
+    if isinstance(requester, str):
+        return records.asked_by(requester, execution)
+    request = requester.known_request
     initiator = request.initiator if request else ""
-    return records.asked_by(initiator or "guard", asker.execution.name)
+    return records.asked_by(initiator or "guard", requester.execution.name)
 
 
-def _observer(records: RollingDeployments) -> Observer:
+def _build_observer(records: RollingDeployments) -> Observer:
     """Build the observer of one invocation."""
     from quorumshift.guard.observer import Observer
 
@@ -44,29 +47,33 @@ def _observer(records: RollingDeployments) -> Observer:
     return Observer(records, records.executor.ports)
 
 
-def run(routine: Routine, invocation: Invocation, records: RollingDeployments) -> Knowledge:
-    """Run a routine, and return what is known in the end."""
+def run_routine(routine: Routine, invocation: Invocation, records: RollingDeployments) -> Knowledge:
+    """Run the guard's control loop with this routine, and return what it observed and decided."""
     from quorumshift.guard.loop import Loop
 
-    observer = _observer(records)
+    observer = _build_observer(records)
     with records.executor.log.batch():
         return Loop(observer, records, observer.begin(invocation)).run(routine)
 
 
-def follow(data: DeployState, last: Poll) -> Poll:
-    """Follow an execution's deployment or rollback for one invocation."""
+def advance_deployment(state: DeployState, previous: Poll) -> Poll:
+    """Run the control loop on a deployment or rollback for one polling interval, and return the new
+    status."""
     from quorumshift.domain.rules import Phase
     from quorumshift.guard.decisions import pacing, routines
 
-    seconds = min(data.timing.poll_seconds, pacing.LONGEST_POLL)
-    last = replace(last, cache=last_cache(data.data))
-    snapshot = None if last.phase is Phase.ROLLING_BACK else data.saved
-    invocation = Invocation(wiring().clock.now(), last, seconds, snapshot=snapshot)
-    return run(routines.POLL, invocation, deployments(data)).poll
+    seconds = min(state.timing.poll_seconds, pacing.LONGEST_POLL)
+    previous = replace(previous, cache=last_cache(state.data))
+    snapshot = None if previous.phase is Phase.ROLLING_BACK else state.saved
+    invocation = Invocation(wiring().clock.now(), previous, seconds, snapshot=snapshot)
+    return run_routine(routines.POLL, invocation, deployments(state)).poll
 
 
 def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
-    """Do what is due on the schedule, or after an event."""
+    """Run the control loop for the schedule or an event, and log the fault tolerance metric.
+
+    With ``maintains``, it also checks for nodes that AWS is going to stop.
+    """
     from quorumshift.guard.decisions import routines
     from quorumshift.guard.decisions.gaps import is_hold
     from quorumshift.usecases.periodic import PeriodicResult
@@ -75,10 +82,12 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
     invocation = Invocation(
         now, Poll.without_execution(now), is_scheduled=is_scheduled, maintains=maintains
     )
-    routine, asker = (routines.SCHEDULE, "schedule") if is_scheduled else (routines.EVENT, "event")
+    routine, requester = (
+        (routines.SCHEDULE, "schedule") if is_scheduled else (routines.EVENT, "event")
+    )
     if wiring().settings.observe_only:
         routine = routines.OBSERVE_ON_SCHEDULE if is_scheduled else routines.OBSERVE
-    notes = run(routine, invocation, deployments(asker)).notes
+    notes = run_routine(routine, invocation, deployments(requester)).notes
     if notes.tolerance is not None:
         print(
             as_json(
@@ -89,9 +98,11 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
     return PeriodicResult(notes.done, notes.failed, notes.news, gaps)
 
 
-def observe() -> Knowledge:
+def observe_cluster() -> Knowledge:
     """Observe the cluster once, without the stored state."""
     now = wiring().clock.now()
-    observer = _observer(deployments())
-    known = observer.begin(Invocation(now, Poll.without_execution(now)))
-    return observer.read(Knowledge.observation.name, known.with_reading(Knowledge.state, State()))
+    observer = _build_observer(deployments())
+    knowledge = observer.begin(Invocation(now, Poll.without_execution(now)))
+    return observer.read(
+        Knowledge.observation.name, knowledge.with_reading(Knowledge.state, State())
+    )

@@ -53,4 +53,4 @@ def test_stop_does_not_wait(inactive: Path, monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(Service, "executions", None)
     service = Service(argparse.Namespace(config=inactive, region=None, profile=None))
     with pytest.raises(ObservationFailed, match="ResourceNotReadyException"):
-        service.stopping(lambda _: None).look("d-1")
+        service.stopping(lambda _: None).observe("d-1")

@@ -119,7 +119,7 @@ class Deeds:
             clock=clock,
             after_approval=engine.messages(SETTINGS).after_approval,
         )
-        if approving.waits(deployment):
+        if approving.find_pending_pause(deployment):
             with suppress(InvalidRequest):  # too late
                 approving.decide(deployment, approved=True, who="ada")
         self._hub.after(APPROVES_SECONDS, self._approve)

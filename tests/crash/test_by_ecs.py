@@ -38,7 +38,7 @@ def test_schedules_of_several_end_safely(
 
 
 def test_a_yes_before_the_votes_have_moved_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(HandoverGate, "_handed_over", lambda self, deployment: True)
+    monkeypatch.setattr(HandoverGate, "_read_handover_result", lambda self, deployment: True)
     assert run((), engine="ecs").wrong
 
 

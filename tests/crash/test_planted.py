@@ -104,7 +104,7 @@ def _unseen_and_next() -> Iterable[Schedule]:
 
 def nothing_asks_how_it_ended(patch: Patch) -> None:
     """2.1: what has succeeded is undone, whoever is next."""
-    patch.setattr("quorumshift.usecases.retries.other_deployment", lambda *_: "")
+    patch.setattr("quorumshift.usecases.retries.find_other_deployment", lambda *_: "")
     patch.setattr("quorumshift.usecases.retries.overtaken", lambda *_: "")
     rule = quorumshift.domain.recovery.rollback.assess_rollback
 
@@ -130,7 +130,7 @@ def what_passes_is_not_waited_for(patch: Patch) -> None:
     patch.setattr(
         machines, "definition", lambda name: hasty if name == "deploy" else _definition(name)
     )
-    gather = quorumshift.usecases.watching.DeploymentMonitor._gather
+    gather = quorumshift.usecases.watching.DeploymentMonitor._observe_deployment
 
     def gathers(self: Any, *given: Any) -> Any:
         try:
@@ -138,7 +138,7 @@ def what_passes_is_not_waited_for(patch: Patch) -> None:
         except Transient as error:
             raise OSError(str(error)) from error
 
-    patch.setattr("quorumshift.usecases.watching.DeploymentMonitor._gather", gathers)
+    patch.setattr("quorumshift.usecases.watching.DeploymentMonitor._observe_deployment", gathers)
 
 
 _definition = machines.definition.__wrapped__
@@ -157,7 +157,7 @@ def nobody_keeps(patch: Patch) -> None:
 
 def the_keeper_needs_codedeploy(patch: Patch) -> None:
     """2.2: locks are not renewed while deployments cannot be asked about."""
-    patch.setattr(PeriodicReconciler, "_renew", lambda self: None)
+    patch.setattr(PeriodicReconciler, "_renew_expiring_locks", lambda self: None)
 
 
 def locks_last_two_hours(patch: Patch) -> None:
@@ -236,7 +236,7 @@ def locks_of_others_are_given_back(patch: Patch) -> None:
 
 def hooks_take_an_error_of_aws_for_a_no(patch: Patch) -> None:
     """10: one transient error rolls the deployment back."""
-    asked = quorumshift.usecases.hooks.ask
+    asked = quorumshift.usecases.hooks.run_hook
 
     def hasty(name: str, *given: Any) -> Any:
         question, answers, evidence, check, patience = given
@@ -249,7 +249,7 @@ def hooks_take_an_error_of_aws_for_a_no(patch: Patch) -> None:
 
         return asked(name, question, answers, evidence, once, patience)
 
-    patch.setattr(tasks.hooks, "ask", hasty)
+    patch.setattr(tasks.hooks, "run_hook", hasty)
 
 
 def skipping_is_asked_for_once(patch: Patch) -> None:
@@ -268,9 +268,9 @@ def the_pace_forgets_the_history(patch: Patch) -> None:
 
 def alarms_that_are_off_ring(patch: Patch) -> None:
     """14: two readers of one setting."""
-    rule = quorumshift.engines.codedeploy.groups.alarm_configuration
+    rule = quorumshift.engines.codedeploy.groups.parse_alarm_configuration
     patch.setattr(
-        "quorumshift.engines.codedeploy.groups.alarm_configuration",
+        "quorumshift.engines.codedeploy.groups.parse_alarm_configuration",
         lambda group: AlarmConfiguration(rule(group).names, off=False),
     )
 

@@ -65,13 +65,13 @@ def test_approving_the_handover_starts_it_and_rejecting_it_fails_the_hook(
     """An approval must leave the hook open, or CodeDeploy would stop blue while it still votes."""
     deploy_until_approval(world, LAST_HOOK)
     assert world.handovers == {}
-    assert wiring().approver.waits(DEPLOYMENT) == "before-handover"
+    assert wiring().approver.find_pending_pause(DEPLOYMENT) == "before-handover"
     submit_decision(approved=approved)
     assert world.reported_status == hook_status
     assert [*world.handovers] == handovers
     assert world.invoke_hook() == hook_status  # a repeated invocation changes nothing
     assert [*world.handovers] == handovers
-    assert wiring().approver.waits(DEPLOYMENT) == ""
+    assert wiring().approver.find_pending_pause(DEPLOYMENT) == ""
     assert len(world.messages) == 1
 
 

@@ -40,7 +40,7 @@ def wait(world: Moving) -> float:
     """How many seconds it took."""
     before = world.seconds
     beginning = Preflight(world, world, world)
-    beginning.wait_until_votes_rest("e-1", "2026-11-22")
+    beginning.wait_for_handovers("e-1", "2026-11-22")
     return world.seconds - before
 
 

@@ -173,9 +173,9 @@ def test_the_last_look_is_repeated_only_when_it_is_no_longer_fresh() -> None:
     service = Service()
     last = machine(service).final_check(DEPLOYMENT)
     service.clock.sleep(FRESH_SECONDS)
-    assert machine(service).refreshed(last, DEPLOYMENT) == last
+    assert machine(service).recheck_if_stale(last, DEPLOYMENT) == last
     service.clock.sleep(0.1)
-    assert machine(service).refreshed(last, DEPLOYMENT).at == service.clock.now()
+    assert machine(service).recheck_if_stale(last, DEPLOYMENT).at == service.clock.now()
 
 
 @pytest.mark.parametrize(

@@ -464,5 +464,7 @@ def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
 )
 def test_only_as_many_waits_count_as_short_as_the_history_has_room_for(look: Any) -> None:
     for _ in range(MOST_EARLY + 1):
-        look = PollIntervals(poll_seconds=30, deadline_seconds=3600, saved=29).counted(look, 0)
+        look = PollIntervals(poll_seconds=30, deadline_seconds=3600, saved=29).add_elapsed_time(
+            look, 0
+        )
     assert look.waited == MOST_EARLY + 30

@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.maintenance.plan import Circumstances, Placement
 from quorumshift.registry import server_kind
-from quorumshift.usecases.maintenance import Maintainer, deploy_again
+from quorumshift.usecases.maintenance import Maintainer, build_redeploy_request
 from tests.adapters.aws.api import Api
 from tests.domain.cluster_builder import cluster
 
@@ -53,7 +53,7 @@ def started_after(*executions):
     )
     etcd = server_kind("etcd").full_capabilities
     facts = derive_facts(replace(seen, nodes=tuple(nodes)), etcd, Policy())
-    maintainer.run(facts, deploy_again, busy=False)
+    maintainer.run(facts, build_redeploy_request, busy=False)
     return [json.loads(one["input"]) for one in steps.asked("start_execution")]
 
 

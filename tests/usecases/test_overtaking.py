@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.usecases.retries import other_deployment, why_superseded
+from quorumshift.usecases.retries import find_other_deployment, why_superseded
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 
@@ -46,7 +46,7 @@ class Engine(MemoryService):
 def test_a_rollback_is_known_from_either_of_its_ends(
     runs: str | None, undone_by: str | None, undoes: str | None, other: str
 ) -> None:
-    assert other_deployment(Engine(runs=runs, undoes=undoes), DEPLOYMENT, undone_by) == other
+    assert find_other_deployment(Engine(runs=runs, undoes=undoes), DEPLOYMENT, undone_by) == other
 
 
 def test_the_votes_of_a_stopped_deployment_belong_to_the_next_one() -> None:

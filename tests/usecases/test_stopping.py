@@ -174,7 +174,7 @@ def test_while_one_is_created_it_is_waited_for() -> None:
 def test_a_stop_that_meets_the_creation_stops_what_is_created() -> None:
     account = Account(moves_to="CreateDeployment", creates_at=20)
     told: list[str] = []
-    assert stop(account, told.append).deed is StopEffect.STOPPED_DEPLOYMENT
+    assert stop(account, told.append).effect is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["execution", "d-1"]
     assert "just created; if so, it will be stopped" in told[0]
 
@@ -182,7 +182,7 @@ def test_a_stop_that_meets_the_creation_stops_what_is_created() -> None:
 def test_stop_waits_for_a_deployment_to_appear_only_while_its_creation_may_be_in_flight() -> None:
     account = Account(moves_to="CreateDeployment")
     found = stop(account)
-    assert (found.deed, found.deployment) == (StopEffect.STOPPED_EXECUTION, None)
+    assert (found.effect, found.deployment) == (StopEffect.STOPPED_EXECUTION, None)
     assert "execution one did not create a deployment" in found.text
     assert IN_FLIGHT_SECONDS <= account.time < IN_FLIGHT_SECONDS + 1
 
@@ -190,7 +190,7 @@ def test_stop_waits_for_a_deployment_to_appear_only_while_its_creation_may_be_in
 def test_a_creation_that_the_execution_has_left_is_not_waited_for() -> None:
     account = Account(state="CreateDeployment", leaves_at=2)
     found = stop(account)
-    assert found.deed is StopEffect.NOTHING
+    assert found.effect is StopEffect.NOTHING
     assert "execution one did not create a deployment" in found.text
     assert account.time < 3
 
@@ -202,13 +202,13 @@ def test_a_stop_that_comes_after_the_creation_stops_what_was_created() -> None:
         account.creates_at = 0
 
     account.stop_execution = created
-    assert stop(account).deed is StopEffect.STOPPED_DEPLOYMENT
+    assert stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
 
 
 def test_a_creation_that_fails_is_not_waited_for() -> None:
     account = Account(state="CreateDeployment", fails_at=2)
     found = stop(account)
-    assert (found.deed, found.text) == (
+    assert (found.effect, found.text) == (
         StopEffect.NOTHING,
         "execution one ended without deploying anything",
     )
@@ -218,7 +218,7 @@ def test_a_creation_that_fails_is_not_waited_for() -> None:
 
 def test_a_creation_that_never_ends_is_given_up() -> None:
     account = Account(state="CreateDeployment")
-    assert stop(account).deed is StopEffect.NOTHING
+    assert stop(account).effect is StopEffect.NOTHING
     assert account.time == CREATION_SECONDS
 
 
@@ -233,14 +233,14 @@ def test_a_creation_that_never_ends_is_given_up() -> None:
 def test_what_has_ended_is_left_alone(rollout: Deployment, says: str) -> None:
     account = Account(state="WaitForRollback", rollout=rollout)
     found = stop(account)
-    assert (found.deed, found.deployment) == (StopEffect.NOTHING, "d-1")
+    assert (found.effect, found.deployment) == (StopEffect.NOTHING, "d-1")
     assert says in found.text
     assert account.done == []
 
 
 def test_an_execution_that_ended_without_one_is_left_alone() -> None:
     account = Account(FAILED, state="Failed")
-    assert stop(account).deed is StopEffect.NOTHING
+    assert stop(account).effect is StopEffect.NOTHING
     assert account.done == []
 
 
@@ -249,10 +249,10 @@ def test_what_cannot_be_undone_is_stopped_only_while_an_old_voter_is_left() -> N
     one_way = Deployment("d-1", Progress.RUNNING, moving, irreversible=True)
     account = Account(state="WaitForDeployment", rollout=one_way)
     found = stop(account)
-    assert (found.deed, found.deployment, account.done) == (StopEffect.NOTHING, "d-1", [])
+    assert (found.effect, found.deployment, account.done) == (StopEffect.NOTHING, "d-1", [])
     assert "the last old voter has been removed" in found.text
     account.old_voters = ("b1",)
-    assert stop(account).deed is StopEffect.STOPPED_DEPLOYMENT
+    assert stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["d-1"]
 
 
@@ -262,7 +262,7 @@ def test_a_stop_that_the_engine_refuses_announces_no_rollback() -> None:
             self.rollout = Deployment(deployment, Progress.RUNNING, unstoppable=True)
 
     stopped = stop(Late(rollout=Deployment("d-1", Progress.RUNNING)))
-    assert stopped.deed is StopEffect.NOTHING
+    assert stopped.effect is StopEffect.NOTHING
     assert "d-1 was not stopped" in stopped.text
 
 
@@ -272,13 +272,13 @@ def test_a_deployment_whose_mark_cannot_be_read_is_found_through_its_execution()
             return None
 
     account = Unmarked(state="PollDeployment", rollout=Deployment("d-1", Progress.RUNNING))
-    assert stop(account).deed is StopEffect.STOPPED_DEPLOYMENT
+    assert stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["d-1"]
 
 
 def test_words_of_the_mark_that_were_not_understood_are_reported() -> None:
     stopped = stop(Account(rollout=Deployment("d-1", Progress.RUNNING, unread=("fast",))))
-    assert stopped.deed is StopEffect.STOPPED_DEPLOYMENT
+    assert stopped.effect is StopEffect.STOPPED_DEPLOYMENT
     assert "does not recognize (fast); upgrade the quorumshift CLI" in stopped.text
 
 

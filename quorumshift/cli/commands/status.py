@@ -152,7 +152,7 @@ def _deployment(service: Service, deployment: Deployment | None) -> dict[str, An
     if deployment is None:
         return None
     began = [one.name for one in deployment.stages if one.status is not StageStatus.PENDING]
-    waits = service.approver.waits(deployment.id) if deployment.approve else ""
+    waits = service.approver.find_pending_pause(deployment.id) if deployment.approve else ""
     return {**to_json(deployment), "stage": began[-1] if began else None, "waits": waits}
 
 

@@ -78,7 +78,7 @@ def _stop(service: Service, options: argparse.Namespace) -> int:
     stopping = service.stopping(tell, options.initiator, options.reason)
     done = _with_what_goes_on(service, stopping.stop(execution))
     execution = service.executions.describe(execution.id)
-    stopped = done.deed is StopEffect.STOPPED_DEPLOYMENT
+    stopped = done.effect is StopEffect.STOPPED_DEPLOYMENT
     if options.wait and nodes and stopped and not execution.running:
         tell(done.text)
         if successor := _successor(service, nodes, execution):
@@ -119,7 +119,7 @@ def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.usecases.stopping import StopEffect
 
-    if done.deed is StopEffect.STOPPED_DEPLOYMENT:
+    if done.effect is StopEffect.STOPPED_DEPLOYMENT:
         return done
     try:
         with readable_errors(service.names):

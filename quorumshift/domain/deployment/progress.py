@@ -95,7 +95,7 @@ class Deployment:
     ``irreversible``: the old version cannot read what the new one stores (``way_back``). The engine
     does not watch the alarms of such a deployment; we do.
     ``approve``: where it waits for an approval (``approval``).
-    ``founds``: the service is new, so there is no blue.
+    ``creates_service``: the service is new, so there is no blue.
     ``unstoppable``: it runs, blue is stopping, and the engine refuses to stop it.
     ``replaced_by``: the id of the deployment that took its place before it had ended. Then nobody
     rolls it back.
@@ -116,7 +116,7 @@ class Deployment:
     ignores_alarms: bool = False
     irreversible: bool = False
     approve: tuple[str, ...] = ()
-    founds: bool = False
+    creates_service: bool = field(default=False, metadata=stored_as("founds"))
     unstoppable: bool = False
     replaced_by: str | None = None
     unread: tuple[str, ...] = ()

@@ -84,7 +84,7 @@ def find_gaps(seen: ClusterObservation, policy: Policy, unguarded: str = "") -> 
 def needs_hooks(deployment: Deployment, seen: ClusterObservation) -> bool:
     """Whether somebody else started this deployment, and it is past its first hook. If no hook has
     left evidence by then, it has none. ``seen``: as observed for this deployment."""
-    foreign = deployment.revision is None and not (deployment.undoes or deployment.founds)
+    foreign = deployment.revision is None and not (deployment.undoes or deployment.creates_service)
     installs = any(node.colour is Colour.GREEN for node in seen.nodes)
     return foreign and installs and deployment.progress is Progress.RUNNING
 

@@ -86,11 +86,11 @@ class BlueGreen(Engine):
 
     @abstractmethod
     def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:
-        """Run ``hook`` for the event of its function, and return what the function returns."""
+        """Run ``hook`` for a Lambda event, and return the response that the engine expects."""
 
 
-def blue_green(engine: Engine) -> BlueGreen:
-    """Return the engine for code that only blue/green runs. Raises ``InvalidConfiguration``."""
+def require_blue_green(engine: Engine) -> BlueGreen:
+    """Return the engine if it's a blue/green engine, or raise ``InvalidConfiguration``."""
     if not isinstance(engine, BlueGreen):
         raise InvalidConfiguration(
             "this step requires deployment.engine to be a blue/green engine; deploy the stack again"

@@ -1,4 +1,4 @@
-"""Checks the rules of the configuration that hold with every blue/green engine."""
+"""Validates the configuration rules that apply to every blue/green engine."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ _ABOUT_HTTPS = {"certificate", "host", "plain_http", "grpc"}
 """A file with one of these keys is not of format 1."""
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _validate_configuration(configuration: Configuration, origin: Origin) -> None:
+    """Reject a server type, alarm list or load balancer that blue/green deployments can't use."""
     kind = choices.kind_rules(configuration.raft.dialect)
     if kind.full_capabilities.automatic_promotion:
         origin.refuse(
@@ -35,7 +36,9 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     load_balancer.check(configuration, origin)
 
 
-def _upgrade(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
+def _upgrade_old_format(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
+    """Default an old configuration file without HTTPS settings to plain HTTP, and yield a
+    warning."""
     balancer = tables.setdefault("load_balancer", {})
     if isinstance(balancer, dict) and not balancer.keys() & _ABOUT_HTTPS:
         balancer["plain_http"] = True
@@ -48,5 +51,7 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
 
 
 BLUE_GREEN = OwnKeys(
-    check=_check, layout=lambda _: Layout(has_load_balancer=True), upgrade=_upgrade
+    check=_validate_configuration,
+    layout=lambda _: Layout(has_load_balancer=True),
+    upgrade=_upgrade_old_format,
 )

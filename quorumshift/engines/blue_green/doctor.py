@@ -17,7 +17,9 @@ class BlueGreenNeeds(EngineNeeds):
     def judge_cluster(
         self, checks: Checklist, expected: Expected, cluster: ClusterObservation
     ) -> None:
+        """Add the Raft cluster's health checks to ``doctor``'s checklist."""
         check_health(checks, cluster, expected.dialect, expected.raft.policy)
 
     def tried_ports(self, expected: Expected) -> set[int]:
+        """Return the task ports that the hooks connect to: the service's and its health check's."""
         return {expected.service.port, expected.service.health[0]}

@@ -36,12 +36,15 @@ class CodeDeploy(BlueGreen):
 
     @property
     def own_keys(self) -> OwnKeys:
+        """The configuration keys and validation rules of this engine."""
         from quorumshift.engines.codedeploy.config import KEYS
 
         return KEYS
 
     @property
     def functions(self) -> EngineFunctions:
+        """What the Lambda functions need with CodeDeploy, including the IAM actions for each
+        operation."""
         from quorumshift.function_specs import POLL, EngineFunctions, Need
 
         actions = {
@@ -64,6 +67,7 @@ class CodeDeploy(BlueGreen):
         return EngineFunctions(("AfterAllowTestTraffic", POLL), actions, async_hooks=self.hooks)
 
     def check_strategy(self, config: str) -> None:
+        """Raise ``ValueError`` unless ``config`` is a valid name for a deployment configuration."""
         if not re.fullmatch(r"[A-Za-z0-9+=,.@_-]{1,100}", config):
             raise ValueError(
                 "use the name of a CodeDeploy deployment configuration, such as "
@@ -71,39 +75,47 @@ class CodeDeploy(BlueGreen):
             )
 
     def discovery(self, context: Context) -> EcsService:
+        """Build the adapter that lists the service's tasks."""
         from quorumshift.adapters.aws.ecs.service import EcsService
 
         return EcsService(*context.ecs_service, context.settings.container)
 
     def deployments(self, context: Context, tasks: TaskDiscovery) -> Deployments:
+        """Build the adapter that reads and stops deployments."""
         from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
 
         settings = context.settings
-        return CodeDeployDeployments(*_group(context), f"{settings.cluster}:{settings.service}")
+        return CodeDeployDeployments(
+            *_get_group_arguments(context), f"{settings.cluster}:{settings.service}"
+        )
 
     def starter(self, context: Context) -> DeploymentStarter:
+        """Build the adapter that starts deployments with our lifecycle hooks."""
         from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 
         return CodeDeployStarter(
-            *_group(context),
+            *_get_group_arguments(context),
             hooks={stage: context.settings.hook_prefix + kebab(stage) for stage in HOOKS},
             blueprint=lambda: self.discovery(context).blueprint(context.settings.port),
             brought_alarms=context.settings.brought_alarms,
         )
 
     def alarms(self, context: Context) -> AlarmReader:
+        """Build the adapter that reads the deployment group's alarms."""
         from quorumshift.engines.codedeploy.groups import GroupAlarms
 
-        codedeploy, application, group = _group(context)
+        codedeploy, application, group = _get_group_arguments(context)
         added = context.settings.brought_alarms
         return GroupAlarms(codedeploy, context.client("cloudwatch"), application, group, added)
 
     def traffic_plan(self, context: Context) -> TrafficPlan:
+        """Build the adapter that predicts how a deployment shifts the traffic."""
         from quorumshift.engines.codedeploy.groups import TrafficShifts
 
-        return TrafficShifts(*_group(context))
+        return TrafficShifts(*_get_group_arguments(context))
 
     def test_route(self, context: Context) -> TrialRoute:
+        """Build the adapter that reads which tasks get the test traffic."""
         from quorumshift.adapters.aws.listeners import ListenerRoute
 
         settings = context.settings
@@ -112,24 +124,30 @@ class CodeDeploy(BlueGreen):
         )
 
     def production_route(self, context: Context) -> str:
+        """Return the production listener's ARN, from the settings or else from the deployment
+        group."""
         if context.settings.listener:  # a command's settings have none
             return context.settings.listener
         from quorumshift.engines.codedeploy.groups import TrafficShifts
 
-        return TrafficShifts(*_group(context)).production_listener()
+        return TrafficShifts(*_get_group_arguments(context)).find_production_listener()
 
     def hook_answers(self, client: Callable[[str], Client]) -> HookAnswers:
+        """Build the adapter that sends hook results to CodeDeploy."""
         from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers
 
         return CodeDeployAnswers(client("codedeploy"))
 
     def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:
+        """Parse CodeDeploy's event and run the hook."""
         from quorumshift.usecases.hooks import HookInvocation
 
         return hook.run(HookInvocation.read(event))
 
 
-def _group(context: Context) -> tuple[Client, str, str]:
+def _get_group_arguments(context: Context) -> tuple[Client, str, str]:
+    """Return the CodeDeploy client, application name and deployment group name that adapters
+    take."""
     settings = context.settings
     return context.client("codedeploy"), settings.application, settings.deployment_group
 

@@ -9,10 +9,10 @@ from quorumshift.adopt.running_service import RunningService, Safeguards
 from quorumshift.domain.deployment.strategy import minutes_in_all
 from quorumshift.engines.codedeploy.groups import (
     TrafficShifts,
-    alarm_configuration,
-    appspec_hooks,
-    blue_green,
-    group_of,
+    find_deployment_group,
+    get_blue_green_options,
+    parse_alarm_configuration,
+    read_appspec_hooks,
 )
 
 
@@ -21,7 +21,7 @@ def read_deployments(reader: ServiceReader, seen: RunningService) -> RunningServ
     codedeploy = reader.ask("codedeploy")
     group = reader.attempt(
         "the CodeDeploy deployment group",
-        lambda: group_of(codedeploy, seen.cluster, seen.service),
+        lambda: find_deployment_group(codedeploy, seen.cluster, seen.service),
         {},
     )
     if not group:
@@ -57,14 +57,14 @@ def _safeguards(reader: ServiceReader, group: Json) -> Safeguards:
         minutes = reader.attempt(
             f"the traffic shifting steps of {config}", lambda: steps(config)[-1].minute, 0
         )
-    hooks = reader.attempt("the AppSpec hooks", lambda: appspec_hooks(codedeploy, group), ())
+    hooks = reader.attempt("the AppSpec hooks", lambda: read_appspec_hooks(codedeploy, group), ())
     if hooks is None:
         reader.unseen.append(
             "[[checks]]: the existing AppSpec is stored in S3 and was not read. quorumshift "
             "generates its own AppSpec, so convert each of your hooks to a [[checks]] entry (see "
             "docs/reference/checks.md)"
         )
-    alarms, (ready, ends) = alarm_configuration(group), blue_green(group)
+    alarms, (ready, ends) = parse_alarm_configuration(group), get_blue_green_options(group)
     manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
     return Safeguards(
         config=config,

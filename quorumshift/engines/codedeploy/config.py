@@ -1,4 +1,4 @@
-"""Checks the rules of the configuration that hold when CodeDeploy deploys."""
+"""Validates the configuration rules that apply to the ``codedeploy`` engine."""
 
 from __future__ import annotations
 
@@ -22,23 +22,27 @@ _WAYS_OUT = (
 )
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
-    config, where = configuration.deployment.config, "deployment.config"
-    of_ecs = 'is an ECS deployment strategy, which requires deployment.engine = "ecs"'
+def _validate_configuration(configuration: Configuration, origin: Origin) -> None:
+    """Reject a ``deployment.config`` that CodeDeploy can't use, then apply the shared blue/green
+    rules."""
+    config, key = configuration.deployment.config, "deployment.config"
+    wrong_engine = 'is an ECS deployment strategy, which requires deployment.engine = "ecs"'
     if not re.fullmatch(r"[A-Za-z0-9+=,.@_-]+", config):
-        origin.refuse(where, of_ecs)
-    if config == _OF_ECS and (origin.has_format or where in origin.overridden):
-        origin.refuse(where, f"{of_ecs}; {_WAYS_OUT}")
+        origin.refuse(key, wrong_engine)
+    if config == _OF_ECS and (origin.has_format or key in origin.overridden):
+        origin.refuse(key, f"{wrong_engine}; {_WAYS_OUT}")
     if config.startswith("CodeDeployDefault.") and config not in PREDEFINED_CONFIGS:
         origin.refuse(
-            where,
+            key,
             "must be a custom deployment configuration or one of "
             f'{", ".join(PREDEFINED_CONFIGS)}; CodeDeploy has no "{config}" for ECS',
         )
     BLUE_GREEN.check(configuration, origin)
 
 
-def _upgrade(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
+def _upgrade_old_format(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
+    """Upgrade an old configuration file, and yield warnings, such as for an ambiguous
+    ``deployment.config``."""
     yield from BLUE_GREEN.upgrade(tables, origin)
     deployment = tables.get("deployment")
     if isinstance(deployment, dict) and deployment.get("config") == _OF_ECS:
@@ -49,7 +53,9 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
         )
 
 
-def _layout(configuration: Configuration) -> Layout:
+def _build_layout(configuration: Configuration) -> Layout:
+    """Describe the service's infrastructure, including the alarms to add to an adopted deployment
+    group."""
     adopted = configuration.adopt.deployment_group
     alarms = [*configuration.names.alarms, *configuration.alarms.own] if adopted else None
     groups = _list_rule_groups(configuration)
@@ -57,6 +63,8 @@ def _layout(configuration: Configuration) -> Layout:
 
 
 def _list_rule_groups(configuration: Configuration) -> tuple[str, ...]:
+    """Return the target group names that identify the service's rules on an adopted listener, if
+    any."""
     adopt = configuration.adopt
     if not (adopt.production_listener or adopt.test_listener):
         return ()
@@ -67,7 +75,7 @@ def _list_rule_groups(configuration: Configuration) -> tuple[str, ...]:
 
 KEYS = BLUE_GREEN._replace(
     exclusive={"adopt.deployment_group": "this key applies only to CodeDeploy"},
-    check=_check,
-    layout=_layout,
-    upgrade=_upgrade,
+    check=_validate_configuration,
+    layout=_build_layout,
+    upgrade=_upgrade_old_format,
 )

@@ -24,9 +24,9 @@ from quorumshift.ports.deployments import OwnDeployment
 
 ACTIVE = ("Created", "Queued", "InProgress", "Baking", "Ready")
 """CodeDeploy's statuses of a deployment that has not ended."""
-_AT_ONCE = 25
+_BATCH_SIZE = 25
 """The most deployments that one call of BatchGetDeployments takes."""
-_ENDS = {
+_FINAL_STATUSES = {
     "Succeeded": Progress.SUCCEEDED,
     "Failed": Progress.FAILED,
     "Stopped": Progress.STOPPED,
@@ -39,12 +39,12 @@ _STAGES = {
     "Skipped": StageStatus.SKIPPED,
     "Unknown": StageStatus.PENDING,
 }
-_CODES = {
+_CAUSE_BY_ERROR_CODE = {
     "ALARM_ACTIVE": EndedBy.ALARM,
     "MANUAL_STOP": EndedBy.REQUEST,
     "HOOK_EXECUTION_FAILURE": EndedBy.CHECK,
 }
-_PAST = frozenset(
+_ALREADY_ENDED_ERRORS = frozenset(
     {
         "LifecycleEventAlreadyCompletedException",
         "DeploymentAlreadyCompletedException",
@@ -55,77 +55,89 @@ _PAST = frozenset(
 
 
 class MarkedDeployments:
-    """Lists deployments as CodeDeploy describes them (``deploymentInfo``)."""
+    """Finds deployments by their *mark*, which our executions add to a deployment's description.
+
+    Lists deployments as CodeDeploy describes them (``deploymentInfo``).
+    """
 
     def __init__(self, codedeploy: Any, application: str, group: str) -> None:
         self._codedeploy = codedeploy
         self.group: dict[str, Any] = {"applicationName": application, "deploymentGroupName": group}
 
-    def active(self) -> Iterator[dict[str, Any]]:
-        """The deployments that have not ended, whoever started them."""
-        return self._listed(includeOnlyStatuses=list(ACTIVE))
+    def list_active(self) -> Iterator[dict[str, Any]]:
+        """List the deployments that haven't ended, whoever started them."""
+        return self._list_deployments(includeOnlyStatuses=list(ACTIVE))
 
-    def succeeded(self) -> Iterator[tuple[dict[str, Any], Mark]]:
-        """Our deployments that succeeded."""
-        return _ours(self._listed(includeOnlyStatuses=["Succeeded"]))
+    def list_succeeded(self) -> Iterator[tuple[dict[str, Any], Mark]]:
+        """List the successful deployments that quorumshift started, each with its mark."""
+        return _filter_ours(self._list_deployments(includeOnlyStatuses=["Succeeded"]))
 
-    def ours(self, since: str) -> Iterator[tuple[dict[str, Any], Mark]]:
-        """The deployments that our executions started after ``since`` (ISO 8601)."""
-        return _ours(self._listed(createTimeRange={"start": since}))
+    def list_ours(self, since: str) -> Iterator[tuple[dict[str, Any], Mark]]:
+        """List the deployments that quorumshift started after ``since`` (ISO 8601), each with its
+        mark."""
+        return _filter_ours(self._list_deployments(createTimeRange={"start": since}))
 
     def find(self, execution: str, since: str) -> str | None:
-        """The id of the deployment that this execution (its mark) started after ``since``."""
-        return started_by(execution, self._listed(createTimeRange={"start": since}))
+        """Return the ID of the deployment started after ``since`` whose mark names ``execution``,
+        if any."""
+        return find_started_by(execution, self._list_deployments(createTimeRange={"start": since}))
 
-    def described(self, ids: Sequence[str]) -> Iterator[dict[str, Any]]:
-        """Describe these deployments."""
-        for some in chunks(ids, _AT_ONCE):
-            yield from self._codedeploy.batch_get_deployments(deploymentIds=some)["deploymentsInfo"]
+    def describe_all(self, ids: Sequence[str]) -> Iterator[dict[str, Any]]:
+        """Yield the ``deploymentInfo`` for each ID, fetching them in batches."""
+        for batch in chunks(ids, _BATCH_SIZE):
+            yield from self._codedeploy.batch_get_deployments(deploymentIds=batch)[
+                "deploymentsInfo"
+            ]
 
-    def _listed(self, **which: Any) -> Iterator[dict[str, Any]]:
-        given = {**self.group, **which}
-        listed = every(self._codedeploy.list_deployments, "deployments", optional=True, **given)
-        return self.described(list(listed))
+    def _list_deployments(self, **filters: Any) -> Iterator[dict[str, Any]]:
+        """List and describe the group's deployments that match these ListDeployments filters."""
+        arguments = {**self.group, **filters}
+        ids = every(self._codedeploy.list_deployments, "deployments", optional=True, **arguments)
+        return self.describe_all(list(ids))
 
 
-def started_by(execution: str, some: Iterable[dict[str, Any]]) -> str | None:
-    """The id of the deployment among ``some`` that this execution started."""
-    for one in some:
-        mark = read_mark(one.get("description"))
+def find_started_by(execution: str, deployments: Iterable[dict[str, Any]]) -> str | None:
+    """Return the ID of the deployment whose description marks it as this execution's, if any."""
+    for deployment in deployments:
+        mark = read_mark(deployment.get("description"))
         if mark is not None and mark.execution == execution:
-            return str(one["deploymentId"])
+            return str(deployment["deploymentId"])
     return None
 
 
-def _ours(some: Iterable[dict[str, Any]]) -> Iterator[tuple[dict[str, Any], Mark]]:
-    """Keep the deployments with a mark, except the rollbacks that CodeDeploy started itself."""
-    for one in some:
-        mark = read_mark(one.get("description"))
-        if mark and not (one.get("rollbackInfo") or {}).get("rollbackTriggeringDeploymentId"):
-            yield one, mark
+def _filter_ours(deployments: Iterable[dict[str, Any]]) -> Iterator[tuple[dict[str, Any], Mark]]:
+    """Yield each deployment whose description has quorumshift's mark, with that mark. Skip the
+    rollbacks that CodeDeploy started."""
+    for deployment in deployments:
+        mark = read_mark(deployment.get("description"))
+        if mark and not (deployment.get("rollbackInfo") or {}).get(
+            "rollbackTriggeringDeploymentId"
+        ):
+            yield deployment, mark
 
 
 class CodeDeployDeployments:
     """Implements ``ports.Deployments`` for one deployment group."""
 
     def __init__(self, codedeploy: Any, application: str, group: str, target: str) -> None:
-        """``target``: ``cluster:service``, which is the id of a deployment's only target."""
+        """``target`` is the ID of a deployment's only target, in the form ``cluster:service``."""
         self._codedeploy = codedeploy
         self._marked = MarkedDeployments(codedeploy, application, group)
         self._target = target
 
     def describe(self, deployment: str) -> Deployment:
-        """Read the deployment and its only target."""
+        """Read the deployment, including its lifecycle stages and traffic weights."""
         brief = self.brief(deployment)
         target = self._read_target(deployment)
         return replace(
             brief,
-            stages=tuple(_stage(event) for event in target.get("lifecycleEvents") or []),
-            traffic=_traffic(target.get("taskSetsInfo") or []),
+            stages=tuple(_parse_stage(event) for event in target.get("lifecycleEvents") or []),
+            traffic=_parse_traffic(target.get("taskSetsInfo") or []),
         )
 
     def brief(self, deployment: str) -> Deployment:
-        """Read the deployment without its target."""
+        """Read the deployment's status and options in one call, without its stages or traffic
+        weights."""
         try:
             info = self._codedeploy.get_deployment(deploymentId=deployment)["deploymentInfo"]
         except ClientError as error:
@@ -135,9 +147,9 @@ class CodeDeployDeployments:
                     "days)"
                 ) from error
             raise
-        progress = _ENDS.get(str(info.get("status")), Progress.RUNNING)
+        progress = _FINAL_STATUSES.get(str(info.get("status")), Progress.RUNNING)
         error_info = info.get("errorInformation") or {}
-        undo = info.get("rollbackInfo") or {}
+        rollback_info = info.get("rollbackInfo") or {}
         override = info.get("overrideAlarmConfiguration") or {}
         mark = read_mark(info.get("description"))
         irreversible = mark is not None and mark.irreversible
@@ -145,10 +157,10 @@ class CodeDeployDeployments:
         return Deployment(
             id=deployment,
             progress=progress,
-            ended_by=_ended_by(progress, str(error_info.get("code") or "")),
-            message=_error_text(error_info),
-            undone_by=undo.get("rollbackDeploymentId") or None,
-            undoes=undo.get("rollbackTriggeringDeploymentId") or None,
+            ended_by=_classify_end(progress, str(error_info.get("code") or "")),
+            message=_format_error(error_info),
+            undone_by=rollback_info.get("rollbackDeploymentId") or None,
+            undoes=rollback_info.get("rollbackTriggeringDeploymentId") or None,
             revision=mark.revision if mark else None,
             ignores_alarms=override.get("enabled") is False and not (irreversible or ignored),
             ignored_alarm_ids=ignored,
@@ -167,32 +179,40 @@ class CodeDeployDeployments:
                 raise
 
     def active(self) -> str | None:
-        """The group's deployment that has not ended, whoever started it."""
-        return next((str(one["deploymentId"]) for one in self._marked.active()), None)
+        """Return the ID of the group's deployment in progress, whoever started it, or ``None``."""
+        return next(
+            (str(deployment["deploymentId"]) for deployment in self._marked.list_active()), None
+        )
 
     def of_execution(self, execution: str, since: str) -> str | None:
-        """The deployment that this execution started, even if it has ended."""
+        """Return the ID of the deployment that this execution started, even if it has ended, or
+        ``None``."""
         return self._marked.find(mark_for(execution, "none:0").execution, since)
 
     def ended_well(self) -> tuple[Deployed, ...]:
-        """The deployments of our executions that succeeded, newest first."""
-        found = sorted(
-            self._marked.succeeded(),
-            key=lambda one: one[0]["createTime"],  # CodeDeploy documents no order
+        """Return the successful deployments that quorumshift started, newest first."""
+        succeeded = sorted(
+            self._marked.list_succeeded(),
+            key=lambda pair: pair[0]["createTime"],  # CodeDeploy documents no order
             reverse=True,
         )
         return tuple(
-            Deployed(mark.revision, mark.over, mark.irreversible, mark.was) for _, mark in found
+            Deployed(mark.revision, mark.over, mark.irreversible, mark.was) for _, mark in succeeded
         )
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
-        """The last deployment that one of our executions started."""
-        found = max(self._marked.ours(since), key=lambda one: one[0]["createTime"], default=None)
-        return OwnDeployment(str(found[0]["deploymentId"]), found[1].execution) if found else None
+        """Return the latest deployment that quorumshift started after ``since``, or ``None``."""
+        newest = max(
+            self._marked.list_ours(since), key=lambda pair: pair[0]["createTime"], default=None
+        )
+        return (
+            OwnDeployment(str(newest[0]["deploymentId"]), newest[1].execution) if newest else None
+        )
 
     def _read_target(self, deployment: str) -> dict[str, Any]:
+        """Return the deployment's ``ecsTarget``, or an empty dictionary if it has none yet."""
         try:
-            found = self._codedeploy.get_deployment_target(
+            response = self._codedeploy.get_deployment_target(
                 deploymentId=deployment, targetId=self._target
             )
         except ClientError as error:
@@ -203,10 +223,11 @@ class CodeDeployDeployments:
             ):
                 return {}  # just created: CodeDeploy has not read the service yet
             raise
-        return dict(found["deploymentTarget"].get("ecsTarget") or {})
+        return dict(response["deploymentTarget"].get("ecsTarget") or {})
 
 
-def _stage(event: dict[str, Any]) -> DeploymentStage:
+def _parse_stage(event: dict[str, Any]) -> DeploymentStage:
+    """Convert a CodeDeploy lifecycle event to a stage, with its error message if it failed."""
     diagnostics = event.get("diagnostics") or {}
     status = _STAGES.get(str(event.get("status")), StageStatus.PENDING)
     failed = status is StageStatus.FAILED
@@ -217,26 +238,30 @@ def _stage(event: dict[str, Any]) -> DeploymentStage:
     )
 
 
-def _traffic(task_sets: list[dict[str, Any]]) -> Traffic | None:
+def _parse_traffic(task_sets: list[dict[str, Any]]) -> Traffic | None:
+    """Return blue's and green's traffic weights, or ``None`` if neither task set is listed."""
     weights = {
-        str(one.get("taskSetLabel")).lower(): float(one.get("trafficWeight") or 0)
-        for one in task_sets
+        str(task_set.get("taskSetLabel")).lower(): float(task_set.get("trafficWeight") or 0)
+        for task_set in task_sets
     }
     if "blue" not in weights and "green" not in weights:
         return None
     return Traffic(weights.get("blue", 0.0), weights.get("green", 0.0))
 
 
-def _ended_by(progress: Progress, error: str) -> EndedBy:
+def _classify_end(progress: Progress, error_code: str) -> EndedBy:
+    """Work out what ended an unsuccessful deployment: an alarm, a hook, a stop request or
+    CodeDeploy."""
     if progress in (Progress.RUNNING, Progress.SUCCEEDED):
         return EndedBy.NOTHING
-    if error in _CODES:
-        return _CODES[error]
-    by_hand = progress is Progress.STOPPED and not error
-    return EndedBy.REQUEST if by_hand else EndedBy.ENGINE
+    if error_code in _CAUSE_BY_ERROR_CODE:
+        return _CAUSE_BY_ERROR_CODE[error_code]
+    stopped_manually = progress is Progress.STOPPED and not error_code
+    return EndedBy.REQUEST if stopped_manually else EndedBy.ENGINE
 
 
-def _error_text(error: dict[str, Any]) -> str:
+def _format_error(error: dict[str, Any]) -> str:
+    """Format CodeDeploy's ``errorInformation`` as "message (code)", or return an empty string."""
     if not error:
         return ""
     return f"{error.get('message') or 'no message'} ({error.get('code') or 'no code'})"
@@ -249,7 +274,8 @@ class CodeDeployAnswers:
         self._codedeploy = codedeploy
 
     def answer(self, deployment: str, invocation: str, succeeded: bool) -> None:
-        """Pass or fail an invocation. One that has a result already, or is gone, is no error."""
+        """Send a hook's result to CodeDeploy. It's not an error if the hook or deployment has
+        already ended."""
         try:
             self._codedeploy.put_lifecycle_event_hook_execution_status(
                 deploymentId=deployment,
@@ -257,5 +283,5 @@ class CodeDeployAnswers:
                 status="Succeeded" if succeeded else "Failed",
             )
         except ClientError as error:
-            if code(error) not in _PAST:
+            if code(error) not in _ALREADY_ENDED_ERRORS:
                 raise

@@ -24,10 +24,10 @@ from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.deployment.strategy import minutes_in_all
 from quorumshift.engines.blue_green.doctor import BlueGreenNeeds
 from quorumshift.engines.codedeploy.groups import (
-    alarm_configuration,
-    blue_green,
-    group_of,
-    services_of,
+    find_deployment_group,
+    get_blue_green_options,
+    list_services,
+    parse_alarm_configuration,
 )
 
 _MISSING = ("ApplicationDoesNotExistException", "DeploymentGroupDoesNotExistException")
@@ -44,19 +44,19 @@ _REST = ("auto rollback", "alarms", "under way")
 @query("codedeploy:GetApplication", absent=_MISSING)
 def read_application(aws: Aws) -> str:
     """Read the application's compute platform."""
-    found = aws("codedeploy").get_application(applicationName=aws.expected.names.application)
-    return str(found["application"].get("computePlatform") or "")
+    response = aws("codedeploy").get_application(applicationName=aws.expected.names.application)
+    return str(response["application"].get("computePlatform") or "")
 
 
 @query("codedeploy:ListApplications", "codedeploy:ListDeploymentGroups")
-def read_rival(aws: Aws) -> tuple[str, str] | None:
-    """Read application and name of the group that deploys an adopted service already, if the stack
-    is to create one."""
+def read_conflicting_group(aws: Aws) -> tuple[str, str] | None:
+    """Return the application and name of an adopted service's existing deployment group, which
+    would conflict with the one that our stack creates."""
     adopt, names = aws.expected.adopt, aws.expected.names
     if adopt.deployment_group or not adopt.service:
         return None
-    found = group_of(aws("codedeploy"), names.cluster, names.service)
-    return (found["applicationName"], found["deploymentGroupName"]) if found else None
+    group = find_deployment_group(aws("codedeploy"), names.cluster, names.service)
+    return (group["applicationName"], group["deploymentGroupName"]) if group else None
 
 
 class CodeDeployNeeds(BlueGreenNeeds):
@@ -66,20 +66,22 @@ class CodeDeployNeeds(BlueGreenNeeds):
     stack_resources = (read_application,)
 
     def read_setup(self, aws: Aws) -> DeploymentSetup:
+        """Read the deployment group's settings for ``doctor``."""
         names = aws.expected.names
-        found = aws("codedeploy").get_deployment_group(
+        response = aws("codedeploy").get_deployment_group(
             applicationName=names.application, deploymentGroupName=names.deployment_group
         )
-        brought = aws.expected.configuration.layout.brought_alarms
-        return _parse_group(found["deploymentGroupInfo"], brought)
+        added_alarms = aws.expected.configuration.layout.brought_alarms
+        return _parse_group(response["deploymentGroupInfo"], added_alarms)
 
     def role_permissions(self, aws: Aws, setup: DeploymentSetup) -> tuple[Permission, ...]:
+        """Return the permissions that CodeDeploy's service role needs to deploy this service."""
         identity, names = aws[read_identity].required, aws.expected.names
-        sets = identity.arn_of("ecs", f"task-set/{names.cluster}/{names.service}/*")
+        task_sets = identity.arn_of("ecs", f"task-set/{names.cluster}/{names.service}/*")
         listeners = tuple(sorted(setup.production | setup.test))
         rules = _list_rules(aws.expected, aws[read_listeners].value or ())
         return (
-            Permission("ecs:CreateTaskSet", (sets,)),
+            Permission("ecs:CreateTaskSet", (task_sets,)),
             Permission("elasticloadbalancing:ModifyListener", listeners),
             *([Permission("elasticloadbalancing:ModifyRule", rules)] if rules else []),
             to_invoke(identity, aws.expected.hooks),
@@ -87,9 +89,12 @@ class CodeDeployNeeds(BlueGreenNeeds):
         )
 
     def shifts_by_rule(self, expected: Expected) -> bool:
+        """Return whether traffic may be shifted in a listener rule instead of the default
+        action."""
         return bool(expected.configuration.layout.rule_groups)
 
     def controller_fix(self, expected: Expected, controller: str) -> str:
+        """Return the advice for a service whose deployment controller isn't CodeDeploy."""
         if expected.adopt.service and controller == "ECS":
             return (
                 'set deployment.engine = "ecs", or "rolling" if the service uses rolling '
@@ -101,35 +106,47 @@ class CodeDeployNeeds(BlueGreenNeeds):
 NEEDS = CodeDeployNeeds()
 
 
-def _parse_group(found: Mapping[str, Any], brought: list[str] | None) -> DeploymentSetup:
-    pairs = (found.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or []
-    rollback = found.get("autoRollbackConfiguration") or {}
-    alarms, (ready, ends) = alarm_configuration(found, brought), blue_green(found)
+def _parse_group(group: Mapping[str, Any], added_alarms: list[str] | None) -> DeploymentSetup:
+    """Convert CodeDeploy's ``deploymentGroupInfo`` to the settings that ``doctor`` checks."""
+    pairs = (group.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or []
+    rollback = group.get("autoRollbackConfiguration") or {}
+    alarms, (ready, termination) = (
+        parse_alarm_configuration(group, added_alarms),
+        get_blue_green_options(group),
+    )
     manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
     return DeploymentSetup(
-        platform=str(found.get("computePlatform") or ""),
-        role=str(found.get("serviceRoleArn") or ""),
-        services=services_of(found),
-        targets=frozenset(one["name"] for pair in pairs for one in pair.get("targetGroups") or ()),
-        production=_listeners(pairs, "prodTrafficRoute"),
-        test=_listeners(pairs, "testTrafficRoute"),
+        platform=str(group.get("computePlatform") or ""),
+        role=str(group.get("serviceRoleArn") or ""),
+        services=list_services(group),
+        targets=frozenset(
+            target["name"] for pair in pairs for target in pair.get("targetGroups") or ()
+        ),
+        production=_collect_listener_arns(pairs, "prodTrafficRoute"),
+        test=_collect_listener_arns(pairs, "testTrafficRoute"),
         rollback=frozenset(rollback.get("events") or () if rollback.get("enabled") else ()),
         alarms=alarms.names,
         alarms_off=alarms.off,
         waits=(ready.get("waitTimeInMinutes", 0) if manual else 0)
-        + ends.get("terminationWaitTimeInMinutes", 0),
-        keeps_blue=ends.get("action") == "KEEP_ALIVE",
+        + termination.get("terminationWaitTimeInMinutes", 0),
+        keeps_blue=termination.get("action") == "KEEP_ALIVE",
     )
 
 
-def _listeners(pairs: list[dict[str, Any]], route: str) -> frozenset[str]:
+def _collect_listener_arns(pairs: list[dict[str, Any]], route: str) -> frozenset[str]:
+    """Return the listener ARNs of the target group pairs' production or test ``route``."""
     return frozenset(
         arn for pair in pairs for arn in (pair.get(route) or {}).get("listenerArns") or ()
     )
 
 
 def _list_rules(expected: Expected, listeners: Sequence[Listener]) -> tuple[str, ...]:
-    return tuple(one.rule for one in our_listeners(expected, listeners) if one and one.rule)
+    """Return the ARNs of the service's rules on its production and test listeners."""
+    return tuple(
+        listener.rule
+        for listener in our_listeners(expected, listeners)
+        if listener and listener.rule
+    )
 
 
 @check("traffic")
@@ -154,16 +171,16 @@ def check_codedeploy(
     if _NOT_SUBSCRIBED in facts[read_application].unknown:
         _report_missing_subscription(checks, pending)
         return
-    name, wanted = expected.names.application, expected.names.deployment_group
+    name, group_name = expected.names.application, expected.names.deployment_group
     adopted = expected.adopt.deployment_group
-    rival = facts[read_rival].value
-    if rival and (pending.deployment or rival != (name, wanted)):
+    conflicting = facts[read_conflicting_group].value
+    if conflicting and (pending.deployment or conflicting != (name, group_name)):
         checks.fail(
             "deployment group",
-            f"deployment group {rival[1]} in application {rival[0]} already deploys this service, "
-            "and CodeDeploy allows only one group per service",
-            f'set adopt.deployment_group = true, names.application = "{rival[0]}" and '
-            f'names.deployment_group = "{rival[1]}"',
+            f"deployment group {conflicting[1]} in application {conflicting[0]} already deploys "
+            "this service, and CodeDeploy allows only one group per service",
+            f'set adopt.deployment_group = true, names.application = "{conflicting[0]}" and '
+            f'names.deployment_group = "{conflicting[1]}"',
         )
         checks.skip(
             because("the existing deployment group hasn't been adopted"),
@@ -177,8 +194,8 @@ def check_codedeploy(
     missing = f"CodeDeploy application {name} not found"
     application = checks.value(facts[read_application], "application", missing, fix, not_yet)
     if application is not None and not_yet:
-        seen = f"{name} already exists, so the stack can't create it"
-        checks.fail("application", seen, "set names.application to a different name")
+        problem = f"{name} already exists, so the stack can't create it"
+        checks.fail("application", problem, "set names.application to a different name")
     elif application is not None:
         checks.require(
             application == "ECS",
@@ -187,23 +204,24 @@ def check_codedeploy(
             "an application's compute platform can't be changed. Delete the application or "
             f"change names.application, then {REDEPLOY}",
         )
-    missing = f"deployment group {wanted} not found in application {name}"
+    missing = f"deployment group {group_name} not found in application {name}"
     group = checks.value(facts[read_setup], "deployment group", missing, fix, not_yet)
     if group is None:
-        why = because("the deployment group is missing or unreadable")
-        checks.skip(why, _SERVICE, _LISTENERS, _TARGETS, *_REST)
+        reason = because("the deployment group is missing or unreadable")
+        checks.skip(reason, _SERVICE, _LISTENERS, _TARGETS, *_REST)
         return
-    checks.ok("deployment group", wanted)
-    _group(checks, expected, facts, group)
+    checks.ok("deployment group", group_name)
+    _check_group_resources(checks, expected, facts, group)
     if adopted:
-        _adopted_group(checks, expected, facts, group, pending)
+        _check_adopted_group(checks, expected, facts, group, pending)
     else:
-        _rollback(checks, group)
+        _check_auto_rollback(checks, group)
         check_alarms(checks, facts, group)
     check_active(checks, facts)
 
 
 def _report_missing_subscription(checks: Checklist, pending: PendingStacks) -> None:
+    """Report that the account can't use CodeDeploy, and skip the checks that depend on it."""
     # Changing the engine of an existing service would replace it.
     switch = (
         'set deployment.engine = "ecs"'
@@ -216,11 +234,14 @@ def _report_missing_subscription(checks: Checklist, pending: PendingStacks) -> N
         f"{switch}, which doesn't need CodeDeploy. Otherwise, check that the account is fully "
         "activated and on a paid plan, or contact AWS Support",
     )
-    why = because("CodeDeploy is unavailable")
-    checks.skip(why, "deployment group", _SERVICE, _LISTENERS, _TARGETS, *_REST)
+    reason = because("CodeDeploy is unavailable")
+    checks.skip(reason, "deployment group", _SERVICE, _LISTENERS, _TARGETS, *_REST)
 
 
-def _group(checks: Checklist, expected: Expected, facts: Facts, group: DeploymentSetup) -> None:
+def _check_group_resources(
+    checks: Checklist, expected: Expected, facts: Facts, group: DeploymentSetup
+) -> None:
+    """Check that the deployment group uses the expected service, listeners and target groups."""
     fix = _IN_THE_GROUP if expected.adopt.deployment_group else REDEPLOY
     wanted = f"{expected.names.cluster}/{expected.names.service}"
     checks.require(
@@ -233,19 +254,20 @@ def _group(checks: Checklist, expected: Expected, facts: Facts, group: Deploymen
     check_setup_targets(checks, _TARGETS, facts, group, fix)
 
 
-def _rollback(checks: Checklist, group: DeploymentSetup) -> None:
-    lacking = {*ROLLBACK_EVENTS} - group.rollback
+def _check_auto_rollback(checks: Checklist, group: DeploymentSetup) -> None:
+    """Check that the group rolls back automatically after failures, alarms and stop requests."""
+    missing = {*ROLLBACK_EVENTS} - group.rollback
     checks.require(
-        not lacking,
+        not missing,
         "auto rollback",
-        f"not enabled for {listed(lacking)}"
-        if lacking
+        f"not enabled for {listed(missing)}"
+        if missing
         else "enabled for failures, alarms and stop requests",
         f"{REDEPLOY}. Until then, failed deployments won't roll back",
     )
 
 
-def _adopted_group(
+def _check_adopted_group(
     checks: Checklist,
     expected: Expected,
     facts: Facts,
@@ -258,8 +280,8 @@ def _adopted_group(
     deployment = expected.configuration.deployment
     needed = group.waits + minutes_in_all(deployment.config)
     if group.keeps_blue:
-        seen = "the deployment group keeps the old tasks running (KEEP_ALIVE)"
-        checks.fail("waits", seen, f"{_IN_THE_GROUP} to terminate the old tasks")
+        problem = "the deployment group keeps the old tasks running (KEEP_ALIVE)"
+        checks.fail("waits", problem, f"{_IN_THE_GROUP} to terminate the old tasks")
     else:
         checks.require(
             needed < deployment.deadline_minutes,
@@ -272,11 +294,13 @@ def _adopted_group(
     not_created = expected.names.alarms if pending.deployment else ()
     existing = tuple(name for name in group.alarms if name not in not_created)
     if len(group.alarms) > MOST_ALARMS:
-        seen = (
+        problem = (
             f"{len(group.alarms)} alarms including quorumshift's, but CodeDeploy allows at most "
             f"{MOST_ALARMS}"
         )
-        checks.fail("alarms", seen, f"in the deployment group and in alarms.own, {TOO_MANY_ALARMS}")
+        checks.fail(
+            "alarms", problem, f"in the deployment group and in alarms.own, {TOO_MANY_ALARMS}"
+        )
     elif existing:
         check_alarms(checks, facts, replace(group, alarms=existing))
     else:

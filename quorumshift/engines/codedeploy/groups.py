@@ -18,73 +18,86 @@ _HOOK = re.compile(rf"""\b({"|".join(HOOKS)})["']?\s*:\s*["']?([\w:$.-]+)""")
 """In an AppSpec, which is JSON or YAML."""
 
 
-def group_of(codedeploy: Any, cluster: str, service: str) -> dict[str, Any] | None:
-    """``deploymentGroupInfo`` of the one group that deploys this service, in any application;
-    ``None``: there is none. Raises ``ClientError`` if it may be one that cannot be read."""
-    refused = None
+def find_deployment_group(codedeploy: Any, cluster: str, service: str) -> dict[str, Any] | None:
+    """Search every application for this service's deployment group, and return its details or
+    ``None``.
+
+    Raises ``ClientError`` if the group wasn't found and some application couldn't be read.
+    """
+    last_error = None
     applications = every(codedeploy.list_applications, "applications")
     # An account may have hundreds, so those that are named after the service come first.
     for application in sorted(applications, key=lambda name: service not in name):
         try:
-            listing = codedeploy.list_deployment_groups
-            for name in every(listing, "deploymentGroups", applicationName=application):
+            list_groups = codedeploy.list_deployment_groups
+            for name in every(list_groups, "deploymentGroups", applicationName=application):
                 group = codedeploy.get_deployment_group(
                     applicationName=application, deploymentGroupName=name
                 )["deploymentGroupInfo"]
-                if f"{cluster}/{service}" in services_of(group):
+                if f"{cluster}/{service}" in list_services(group):
                     return dict(group)
         except ClientError as error:
-            refused = error
-    if refused:
-        raise refused
+            last_error = error
+    if last_error:
+        raise last_error
     return None
 
 
-def services_of(group: Mapping[str, Any]) -> tuple[str, ...]:
-    """``cluster/service`` of each service of a group, which may name either by its ARN."""
+def list_services(group: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the deployment group's services as ``cluster/service``, converting ARNs to names."""
     return tuple(
-        "/".join(str(one[key]).rpartition("/")[2] for key in ("clusterName", "serviceName"))
-        for one in group.get("ecsServices") or ()
+        "/".join(str(service[key]).rpartition("/")[2] for key in ("clusterName", "serviceName"))
+        for service in group.get("ecsServices") or ()
     )
 
 
-def blue_green(group: Mapping[str, Any]) -> tuple[Mapping[str, Any], Mapping[str, Any]]:
-    """What the group does before it moves the traffic, and with the old tasks afterwards."""
-    has = group.get("blueGreenDeploymentConfiguration") or {}
+def get_blue_green_options(group: Mapping[str, Any]) -> tuple[Mapping[str, Any], Mapping[str, Any]]:
+    """Return the group's options for when to shift the traffic and when to terminate the old
+    tasks."""
+    configuration = group.get("blueGreenDeploymentConfiguration") or {}
     keys = ("deploymentReadyOption", "terminateBlueInstancesOnDeploymentSuccess")
-    ready, ends = (has.get(key) or {} for key in keys)
-    return ready, ends
+    ready_option, termination_option = (configuration.get(key) or {} for key in keys)
+    return ready_option, termination_option
 
 
-def appspec_hooks(codedeploy: Any, group: Mapping[str, Any]) -> tuple[tuple[str, str], ...] | None:
-    """Event and function of each hook in the group's last AppSpec; ``None``: that is in S3."""
+def read_appspec_hooks(
+    codedeploy: Any, group: Mapping[str, Any]
+) -> tuple[tuple[str, str], ...] | None:
+    """Return the event and function of each hook in the group's last AppSpec, or ``None`` if that
+    is stored in S3."""
     revision = group.get("targetRevision")
     if not revision:
         return ()
     if revision.get("revisionType") == "S3":
         return None
-    if not _content(revision):  # only its digest
+    if not _get_appspec_text(revision):  # only its digest
         revision = codedeploy.get_application_revision(
             applicationName=group["applicationName"], revision=revision
         )["revision"]
-    return tuple(_HOOK.findall(re.sub(r"(?m)^\s*#.*", "", _content(revision))))
+    return tuple(_HOOK.findall(re.sub(r"(?m)^\s*#.*", "", _get_appspec_text(revision))))
 
 
-def _content(revision: Mapping[str, Any]) -> str:
+def _get_appspec_text(revision: Mapping[str, Any]) -> str:
+    """Return a revision's inline AppSpec, or an empty string if it has none."""
     return str((revision.get("appSpecContent") or revision.get("string") or {}).get("content", ""))
 
 
-def alarm_configuration(
-    group: Mapping[str, Any], brought: Sequence[str] | None = None
+def parse_alarm_configuration(
+    group: Mapping[str, Any], added_alarms: Sequence[str] | None = None
 ) -> AlarmConfiguration:
-    """Read ``deploymentGroupInfo`` of GetDeploymentGroup. The alarms are on unless it says that
-    they are off. ``brought``: those that each deployment adds, if the group is adopted."""
+    """Return the alarms that apply to the group's deployments, and whether they're disabled.
+
+    For an adopted group, ``added_alarms`` lists the alarms that each deployment adds. They always
+    apply, together with the group's own unless those are disabled.
+    """
     configuration = group.get("alarmConfiguration") or {}
-    names = tuple(str(one["name"]) for one in configuration.get("alarms") or ())
+    names = tuple(str(alarm["name"]) for alarm in configuration.get("alarms") or ())
     off = configuration.get("enabled") is False
-    if brought is None:
+    if added_alarms is None:
         return AlarmConfiguration(names, off)
-    return AlarmConfiguration(tuple(dict.fromkeys((*brought, *(() if off else names)))), off=False)
+    return AlarmConfiguration(
+        tuple(dict.fromkeys((*added_alarms, *(() if off else names)))), off=False
+    )
 
 
 class GroupAlarms:
@@ -105,11 +118,11 @@ class GroupAlarms:
         self._group = group
 
     def describe(self) -> tuple[Alarm, ...]:
-        """All alarms of the group."""
+        """Read the current state of the deployment group's alarms from CloudWatch."""
         group = self._codedeploy.get_deployment_group(
             applicationName=self._application, deploymentGroupName=self._group
         )["deploymentGroupInfo"]
-        return alarms_of(self._cloudwatch, alarm_configuration(group, self._brought))
+        return alarms_of(self._cloudwatch, parse_alarm_configuration(group, self._brought))
 
 
 class TrafficShifts:
@@ -120,9 +133,10 @@ class TrafficShifts:
         self._group = {"applicationName": application, "deploymentGroupName": group}
 
     def steps(self, config: str) -> tuple[TrafficStep, ...]:
-        """The steps of a configuration. Raises ``InvalidRequest`` if it does not exist."""
+        """Return a deployment configuration's traffic steps. Raises ``InvalidRequest`` if it
+        doesn't exist."""
         try:
-            found = self._codedeploy.get_deployment_config(deploymentConfigName=config)
+            response = self._codedeploy.get_deployment_config(deploymentConfigName=config)
         except ClientError as error:
             if code(error) != "DeploymentConfigDoesNotExistException":
                 raise
@@ -130,23 +144,25 @@ class TrafficShifts:
                 f"deploymentConfig: CodeDeploy configuration {config!r} was not found; use an "
                 "existing one, such as CodeDeployDefault.ECSLinear10PercentEvery1Minutes"
             ) from error
-        routing = found["deploymentConfigInfo"].get("trafficRoutingConfig") or {}
-        if moving := routing.get("timeBasedLinear"):
-            return linear(int(moving["linearPercentage"]), int(moving["linearInterval"]))
-        if moving := routing.get("timeBasedCanary"):
-            return canary(int(moving["canaryPercentage"]), int(moving["canaryInterval"]))
+        routing = response["deploymentConfigInfo"].get("trafficRoutingConfig") or {}
+        if shift := routing.get("timeBasedLinear"):
+            return linear(int(shift["linearPercentage"]), int(shift["linearInterval"]))
+        if shift := routing.get("timeBasedCanary"):
+            return canary(int(shift["canaryPercentage"]), int(shift["canaryInterval"]))
         return at_once()
 
     def termination_minutes(self) -> int:
-        """How long blue stays after the traffic has moved."""
-        ends = (self._described().get("blueGreenDeploymentConfiguration") or {}).get(
-            "terminateBlueInstancesOnDeploymentSuccess"
-        ) or {}
-        return int(ends.get("terminationWaitTimeInMinutes") or 0)
+        """Return how many minutes the blue tasks keep running after the traffic has shifted."""
+        termination_option = (
+            self._describe_group().get("blueGreenDeploymentConfiguration") or {}
+        ).get("terminateBlueInstancesOnDeploymentSuccess") or {}
+        return int(termination_option.get("terminationWaitTimeInMinutes") or 0)
 
-    def production_listener(self) -> str:
-        """ARN of the listener that users reach. Raises ``MissingResource``."""
-        pairs = (self._described().get("loadBalancerInfo") or {}).get("targetGroupPairInfoList")
+    def find_production_listener(self) -> str:
+        """Return the ARN of the group's production listener. Raises ``MissingResource``."""
+        pairs = (self._describe_group().get("loadBalancerInfo") or {}).get(
+            "targetGroupPairInfoList"
+        )
         for pair in pairs or ():
             for arn in (pair.get("prodTrafficRoute") or {}).get("listenerArns") or ():
                 return str(arn)
@@ -155,5 +171,6 @@ class TrafficShifts:
             "deploy the stack again"
         )
 
-    def _described(self) -> dict[str, Any]:
+    def _describe_group(self) -> dict[str, Any]:
+        """Fetch the deployment group's details from CodeDeploy."""
         return dict(self._codedeploy.get_deployment_group(**self._group)["deploymentGroupInfo"])

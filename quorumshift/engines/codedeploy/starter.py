@@ -24,8 +24,8 @@ from quorumshift.domain.deployment.appspec import (
 from quorumshift.domain.deployment.marks import Mark, describe
 from quorumshift.domain.deployment.progress import alarm_id
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
-from quorumshift.engines.codedeploy.deployments import ACTIVE, MarkedDeployments, started_by
-from quorumshift.engines.codedeploy.groups import alarm_configuration
+from quorumshift.engines.codedeploy.deployments import ACTIVE, MarkedDeployments, find_started_by
+from quorumshift.engines.codedeploy.groups import parse_alarm_configuration
 from quorumshift.ports.deployments import StartedDeployment
 
 _DEPLOYMENT = re.compile(r"\bd-[A-Z0-9]{9,}\b")
@@ -43,9 +43,12 @@ class CodeDeployStarter:
         blueprint: Callable[[], Blueprint],
         brought_alarms: Sequence[str] | None = None,
     ) -> None:
-        """``hooks``: stage → the function that CodeDeploy calls there. ``blueprint``: reads how the
-        serving tasks run; called once a start. ``brought_alarms``: what each deployment adds to the
-        alarms of an adopted group; ``None``: our stack has made the group."""
+        """Store the settings for the group's deployments.
+
+        ``hooks`` maps each lifecycle stage to its Lambda function. ``blueprint`` reads the serving
+        tasks' settings, once per deployment. ``brought_alarms`` lists the alarms to add for an
+        adopted group, and is ``None`` if our stack created the group.
+        """
         self._brought_alarms = brought_alarms
         self._codedeploy = codedeploy
         self._marked = MarkedDeployments(codedeploy, application, group)
@@ -69,10 +72,12 @@ class CodeDeployStarter:
         CodeDeploy rolls back whenever an alarm fires, even if an irreversible deployment cannot be
         undone any more. So ``PollDeployment`` watches the alarms of such a deployment instead.
         """
-        unwatched = ignore_alarms or mark.irreversible
-        mine = self._marked.find(mark.execution, since) or self._refuse_other(mark.execution)
-        if mine:
-            return StartedDeployment(mine, adopted=True)
+        disable_alarms = ignore_alarms or mark.irreversible
+        own_id = self._marked.find(mark.execution, since) or self._find_own_or_refuse(
+            mark.execution
+        )
+        if own_id:
+            return StartedDeployment(own_id, adopted=True)
         content = json.dumps(app_spec(task_definition, self._blueprint(), self._hooks))
         try:
             created = self._codedeploy.create_deployment(
@@ -83,7 +88,7 @@ class CodeDeployStarter:
                     "revisionType": "AppSpecContent",
                     "appSpecContent": {"content": content},
                 },
-                **self._overrides(unwatched, mark.ignored_alarm_ids),
+                **self._build_overrides(disable_alarms, mark.ignored_alarm_ids),
             )
         except ClientError as error:
             if code(error) == "DeploymentLimitExceededException":
@@ -94,23 +99,26 @@ class CodeDeployStarter:
             ) from error
         return StartedDeployment(str(created["deploymentId"]), adopted=False)
 
-    def _overrides(self, unwatched: bool, ignored_ids: Sequence[str]) -> dict[str, Any]:
-        """The settings in which the deployment overrides its group. An adopted group is never
-        changed, so its owner has nothing to undo."""
-        found: dict[str, Any] = {}
+    def _build_overrides(self, disable_alarms: bool, ignored_ids: Sequence[str]) -> dict[str, Any]:
+        """Build the CreateDeployment arguments that override the group's rollback and alarm
+        settings.
+
+        We never change an adopted group itself, so its owner has nothing to undo.
+        """
+        overrides: dict[str, Any] = {}
         is_adopted = self._brought_alarms is not None
         if is_adopted:
-            found["autoRollbackConfiguration"] = {"enabled": True, "events": [*ROLLBACK_EVENTS]}
-        if unwatched:
-            found["overrideAlarmConfiguration"] = {"enabled": False}
+            overrides["autoRollbackConfiguration"] = {"enabled": True, "events": [*ROLLBACK_EVENTS]}
+        if disable_alarms:
+            overrides["overrideAlarmConfiguration"] = {"enabled": False}
         elif is_adopted or ignored_ids:
-            found["overrideAlarmConfiguration"] = self._alarms_except(ignored_ids)
-        return found
+            overrides["overrideAlarmConfiguration"] = self._build_alarm_override(ignored_ids)
+        return overrides
 
-    def _alarms_except(self, ignored_ids: Sequence[str]) -> dict[str, Any]:
+    def _build_alarm_override(self, ignored_ids: Sequence[str]) -> dict[str, Any]:
         """Build the deployment's alarm configuration, without the ignored alarms."""
         group = self._codedeploy.get_deployment_group(**self._marked.group)["deploymentGroupInfo"]
-        names = alarm_configuration(group, self._brought_alarms).names
+        names = parse_alarm_configuration(group, self._brought_alarms).names
         if len(names) > MOST_ALARMS:
             raise DeploymentRefused(
                 f"the deployment of {self._name} would have {len(names)} alarms, but CodeDeploy "
@@ -128,30 +136,36 @@ class CodeDeployStarter:
         A new deployment is missing from the lists for some seconds, so the one that the refusal
         names is also looked up by its id.
         """
-        named = list(self._marked.described(_DEPLOYMENT.findall(message(error))))
-        mine = (
-            started_by(execution, named)
+        named = list(self._marked.describe_all(_DEPLOYMENT.findall(message(error))))
+        own_id = (
+            find_started_by(execution, named)
             or self._marked.find(execution, since)
-            or self._refuse_other(execution, named)
+            or self._find_own_or_refuse(execution, named)
         )
-        if mine:
-            return StartedDeployment(mine, adopted=True)
+        if own_id:
+            return StartedDeployment(own_id, adopted=True)
         raise Transient(
             f"CodeDeploy reports that a deployment of {self._name} is in progress, but does not "
             f"list one ({message(error)}). If this persists, check the account's deployment limit "
             "in Service Quotas"
         ) from error
 
-    def _refuse_other(self, execution: str, named: Sequence[dict[str, Any]] = ()) -> str | None:
-        """The execution's own deployment, if that is the one that runs. Raises ``DeploymentActive``
-        for any other."""
+    def _find_own_or_refuse(
+        self, execution: str, also_consider: Sequence[dict[str, Any]] = ()
+    ) -> str | None:
+        """Return the ID of this execution's active deployment, or ``None`` if no deployment is
+        active.
+
+        Raises ``DeploymentActive`` if another one is. ``also_consider`` holds deployments that
+        CodeDeploy may not list yet.
+        """
         running = [
-            *(one for one in named if one.get("status") in ACTIVE),
-            *self._marked.active(),
+            *(deployment for deployment in also_consider if deployment.get("status") in ACTIVE),
+            *self._marked.list_active(),
         ]
-        mine = started_by(execution, running)
-        if mine:
-            return mine
+        own_id = find_started_by(execution, running)
+        if own_id:
+            return own_id
         for other in running:
             raise DeploymentActive(
                 f"deployment {other['deploymentId']} of {self._name} is in progress "

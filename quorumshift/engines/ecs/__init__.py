@@ -33,12 +33,15 @@ class Ecs(BlueGreen):
 
     @property
     def own_keys(self) -> OwnKeys:
+        """The configuration keys and validation rules of this engine."""
         from quorumshift.engines.ecs.config import KEYS
 
         return KEYS
 
     @property
     def functions(self) -> EngineFunctions:
+        """What the Lambda functions need with this engine, including the IAM actions for each
+        operation."""
         from quorumshift.function_specs import (
             PASS_TO_ECS,
             EngineFunctions,
@@ -46,12 +49,15 @@ class Ecs(BlueGreen):
             waiting_for_handover,
         )
 
-        listing = ("ecs:DescribeServiceDeployments", "ecs:ListServiceDeployments")
-        marked = (*listing, "logs:GetLogEvents")  # a deployment's mark may be only in the evidence
+        list_actions = ("ecs:DescribeServiceDeployments", "ecs:ListServiceDeployments")
+        mark_actions = (
+            *list_actions,
+            "logs:GetLogEvents",
+        )  # a deployment's mark may be only in the evidence
         actions = {
-            Need.READ_TASK_SETS: listing,
-            Need.READ_DEPLOYMENT: (*marked, "ecs:DescribeServices"),
-            Need.LIST_DEPLOYMENTS: marked,
+            Need.READ_TASK_SETS: list_actions,
+            Need.READ_DEPLOYMENT: (*mark_actions, "ecs:DescribeServices"),
+            Need.LIST_DEPLOYMENTS: mark_actions,
             Need.START_DEPLOYMENT: (
                 "ecs:DescribeServices",
                 "ecs:UpdateService",
@@ -64,15 +70,17 @@ class Ecs(BlueGreen):
             Need.LIST_ALARMS: ("ecs:DescribeServices",),
             Need.READ_ROUTES: ("ecs:DescribeServices", "elasticloadbalancing:DescribeRules"),
         }
-        checking = ("AfterAllowTestTraffic", "BeforeAllowTraffic")
-        return EngineFunctions(checking, actions, waiting_for_handover)
+        custom_check_hooks = ("AfterAllowTestTraffic", "BeforeAllowTraffic")
+        return EngineFunctions(custom_check_hooks, actions, waiting_for_handover)
 
     def check_strategy(self, config: str) -> None:
+        """Raise ``ValueError`` unless ``config`` is a valid ECS deployment strategy."""
         from quorumshift.domain.deployment.strategy import parse_strategy
 
         parse_strategy(config)
 
     def discovery(self, context: Context) -> TaskDiscovery:
+        """Build the adapter that lists the service's tasks, grouped by service revision."""
         from quorumshift.adapters.aws.ecs.service import EcsService
         from quorumshift.engines.ecs.listed import ServiceRevisions
 
@@ -80,16 +88,19 @@ class Ecs(BlueGreen):
         return EcsService(*service, context.settings.container, ServiceRevisions(*service))
 
     def deployments(self, context: Context, tasks: TaskDiscovery) -> Deployments:
+        """Build the adapter that reads and stops deployments."""
         from quorumshift.engines.ecs.deployments import ServiceDeployments
-        from quorumshift.engines.ecs.listed import logged_details
+        from quorumshift.engines.ecs.listed import build_details_reader
 
         moved = context.settings.moved_from_codedeploy
         return ServiceDeployments(
-            *context.ecs_service, logged_details(context.evidence), moved=moved
+            *context.ecs_service, build_details_reader(context.evidence), moved=moved
         )
 
     def starter(self, context: Context) -> DeploymentStarter:
-        from quorumshift.engines.ecs.listed import logged_details
+        """Build the adapter that starts deployments, and adds our hooks to a service that we didn't
+        create for ECS."""
+        from quorumshift.engines.ecs.listed import build_details_reader
         from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
 
         settings, takeover = context.settings, None
@@ -102,38 +113,43 @@ class Ecs(BlueGreen):
             )
         return ServiceStarter(
             *context.ecs_service,
-            logged_details(context.evidence),
+            build_details_reader(context.evidence),
             context.clock,
             bake_minutes=settings.bake_minutes,
             takeover=takeover,
         )
 
     def alarms(self, context: Context) -> AlarmReader:
+        """Build the adapter that reads the service's deployment alarms."""
         from quorumshift.engines.ecs.deployments import ServiceAlarms
 
         ecs, cluster, service = context.ecs_service
         return ServiceAlarms(ecs, context.client("cloudwatch"), cluster, service)
 
     def traffic_plan(self, context: Context) -> TrafficPlan:
+        """Build the adapter that predicts how a deployment shifts the traffic."""
         from quorumshift.engines.ecs.traffic import ServiceShifts
 
         return ServiceShifts(context.settings.termination_wait_minutes)
 
     def test_route(self, context: Context) -> TrialRoute:
+        """Build the adapter that reads which tasks get the test traffic."""
         from quorumshift.adapters.aws.listeners import RuleRoute
         from quorumshift.engines.ecs.traffic import ServiceRules
 
         return RuleRoute(context.client("elbv2"), ServiceRules(*context.ecs_service).test)
 
     def production_route(self, context: Context) -> str:
+        """Return the ARN of the listener rule that routes production traffic."""
         from quorumshift.engines.ecs.traffic import ServiceRules
 
         return ServiceRules(*context.ecs_service, context.settings.listener).production()
 
     def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:
-        from quorumshift.engines.ecs.hooks import handle
+        """Run the hook, and return the response that ECS expects."""
+        from quorumshift.engines.ecs.hooks import handle_hook_event
 
-        return handle(hook, event)
+        return handle_hook_event(hook, event)
 
 
 ENGINE = Ecs()

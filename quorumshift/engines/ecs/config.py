@@ -15,25 +15,28 @@ if TYPE_CHECKING:
 _HANDOVER_MINUTES = 60
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _validate_configuration(configuration: Configuration, origin: Origin) -> None:
+    """Reject settings that the ``ecs`` engine can't use, then apply the shared blue/green rules."""
     deployment, adopt = configuration.deployment, configuration.adopt
     if deployment.hook_minutes != DAY_MINUTES and not configuration.created_for_ecs:
-        why = (
+        problem = (
             "applies only to a service that quorumshift creates with the ecs engine; remove the key"
         )
-        origin.refuse("deployment.hook_minutes", why)
+        origin.refuse("deployment.hook_minutes", problem)
     try:
         parse_strategy(deployment.config)
     except ValueError as error:
         origin.refuse("deployment.config", str(error))
-    longest = deployment.hook_minutes - _HANDOVER_MINUTES
-    if deployment.termination_wait_minutes > longest:
-        waits = "one day" if deployment.hook_minutes == DAY_MINUTES else "deployment.hook_minutes"
+    longest_wait = deployment.hook_minutes - _HANDOVER_MINUTES
+    if deployment.termination_wait_minutes > longest_wait:
+        hook_timeout = (
+            "one day" if deployment.hook_minutes == DAY_MINUTES else "deployment.hook_minutes"
+        )
         origin.refuse(
             "deployment.termination_wait_minutes",
-            f'must be at most {longest:,} with deployment.engine = "ecs", not '
-            f"{deployment.termination_wait_minutes:,}. The ECS hook timeout is {waits}, and one "
-            "hour of that is reserved for the handover",
+            f'must be at most {longest_wait:,} with deployment.engine = "ecs", not '
+            f"{deployment.termination_wait_minutes:,}. The ECS hook timeout is {hook_timeout}, "
+            "and one hour of that is reserved for the handover",
         )
     if adopt.hook_roles and not configuration.layout.brings_hooks:
         origin.refuse("adopt.hook_roles", "applies only to an adopted service; remove the key")
@@ -46,10 +49,14 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     BLUE_GREEN.check(configuration, origin)
 
 
-def _layout(configuration: Configuration) -> Layout:
+def _build_layout(configuration: Configuration) -> Layout:
+    """Describe the service's infrastructure, including whether each deployment has to add our
+    hooks."""
     moved = configuration.deployment.moved_from_codedeploy
-    brings = moved or configuration.adopt.service
-    return Layout(has_load_balancer=True, hooks_in_service=not moved, brings_hooks=brings)
+    deployments_add_hooks = moved or configuration.adopt.service
+    return Layout(
+        has_load_balancer=True, hooks_in_service=not moved, brings_hooks=deployments_add_hooks
+    )
 
 
 KEYS = BLUE_GREEN._replace(
@@ -63,6 +70,6 @@ KEYS = BLUE_GREEN._replace(
         "adopt.hook_roles": "ECS uses these roles to invoke an adopted service's existing hooks",
         "adopt.deployment_group": "this key applies only to CodeDeploy",
     },
-    check=_check,
-    layout=_layout,
+    check=_validate_configuration,
+    layout=_build_layout,
 )

@@ -1,8 +1,8 @@
 """Reads and stops ECS's own deployments, and reads their alarms.
 
-ECS rolls back within the same deployment. CodeDeploy starts another one for that, and so do we in
-name: the rollback of ``X`` is the deployment ``X-rollback``. So nothing that decides needs to know
-which engine it is.
+ECS rolls back within the same deployment, whereas CodeDeploy starts another one. To hide that
+difference from the callers, this module presents the rollback of ``X`` as a deployment named
+``X-rollback``.
 """
 
 from __future__ import annotations
@@ -25,61 +25,64 @@ from quorumshift.engines.ecs.listed import (
     ROLLING_BACK,
     ListedDeployments,
     LoggedDetails,
-    id_of,
-    started_by,
+    build_task_set_id,
+    get_deployment_id,
 )
 from quorumshift.ports.deployments import OwnDeployment
 
-_BACK = "-rollback"
-_RUNS = ("PENDING", "IN_PROGRESS")
-_STOPS = ("STOP_REQUESTED", "STOPPED")
+_ROLLBACK_SUFFIX = "-rollback"
+_RUNNING_STATUSES = ("PENDING", "IN_PROGRESS")
+_STOPPED_STATUSES = ("STOP_REQUESTED", "STOPPED")
 _SUCCESSFUL = "SUCCESSFUL"
-_ENDS_BACK = {"ROLLBACK_SUCCESSFUL": Progress.SUCCEEDED, "ROLLBACK_FAILED": Progress.FAILED}
+_ROLLBACK_RESULTS = {"ROLLBACK_SUCCESSFUL": Progress.SUCCEEDED, "ROLLBACK_FAILED": Progress.FAILED}
 _CONFIGURATION = "deploymentConfiguration"
-_OVER = "ConflictException"
+_TOO_LATE_ERROR = "ConflictException"
 """StopServiceDeployment's error once a deployment has ended or stops blue (API reference)."""
 
 
-def rollback_of(deployment: str) -> str:
-    """The id of a deployment's rollback."""
-    return deployment + _BACK
+def build_rollback_id(deployment: str) -> str:
+    """Return the ID under which we report a deployment's rollback. ECS gives it no ID of its
+    own."""
+    return deployment + _ROLLBACK_SUFFIX
 
 
-def without_rollback(deployment: str) -> tuple[str, bool]:
-    """The id of the deployment itself, and whether its rollback was meant."""
-    return deployment.removesuffix(_BACK), deployment.endswith(_BACK)
+def split_rollback_id(deployment: str) -> tuple[str, bool]:
+    """Return the ID without its ``-rollback`` suffix, and whether it had that suffix."""
+    return deployment.removesuffix(_ROLLBACK_SUFFIX), deployment.endswith(_ROLLBACK_SUFFIX)
 
 
-def is_undone(found: Mapping[str, Any]) -> bool:
+def has_rollback(details: Mapping[str, Any]) -> bool:
     """Whether the deployment is being, or was, rolled back."""
-    return str(found["status"]).startswith("ROLLBACK_")
+    return str(details["status"]).startswith("ROLLBACK_")
 
 
-def is_replaced(found: Mapping[str, Any]) -> bool:
+def is_replaced(details: Mapping[str, Any]) -> bool:
     """Whether a later deployment has stopped this one."""
-    return found["status"] in _STOPS
+    return details["status"] in _STOPPED_STATUSES
 
 
-def deployment_of(found: Mapping[str, Any], mark: Mark | None) -> Deployment:
-    """A deployment as DescribeServiceDeployments returns it. ``mark``: of the execution that
-    started it."""
-    status, traffic = str(found["status"]), _traffic(found)
-    stage = _stage(str(found.get("lifecycleStage") or ""), traffic)
-    forward = status in _RUNS
-    ended_by = EndedBy.NOTHING if forward or status == _SUCCESSFUL else _ended_by(found)
-    alarms = (found.get("deploymentConfiguration") or {}).get("alarms") or {}
+def parse_deployment(details: Mapping[str, Any], mark: Mark | None) -> Deployment:
+    """Convert an entry from DescribeServiceDeployments to a ``Deployment``.
+
+    ``mark`` holds the request's options if quorumshift started the deployment.
+    """
+    status, traffic = str(details["status"]), _parse_traffic(details)
+    stage = _normalize_stage(str(details.get("lifecycleStage") or ""), traffic)
+    is_running = status in _RUNNING_STATUSES
+    ended_by = EndedBy.NOTHING if is_running or status == _SUCCESSFUL else _classify_end(details)
+    alarms = (details.get("deploymentConfiguration") or {}).get("alarms") or {}
     irreversible = mark is not None and mark.irreversible
     ignored = mark.ignored_alarm_ids if mark else ()
     return Deployment(
-        id=id_of(found),
-        progress=_progress(status, ended_by),
+        id=get_deployment_id(details),
+        progress=_parse_progress(status, ended_by),
         stages=stages_at(CLEAN_UP if status == _SUCCESSFUL else stage)
-        if forward or status == _SUCCESSFUL
+        if is_running or status == _SUCCESSFUL
         else (),
         traffic=traffic,
         ended_by=ended_by,
-        message="" if ended_by is EndedBy.NOTHING else _reason(found),
-        undone_by=rollback_of(id_of(found)) if is_undone(found) else None,
+        message="" if ended_by is EndedBy.NOTHING else _get_end_reason(details),
+        undone_by=build_rollback_id(get_deployment_id(details)) if has_rollback(details) else None,
         revision=mark.revision if mark else None,
         ignores_alarms=mark is not None
         and alarms.get("enable") is False
@@ -89,62 +92,74 @@ def deployment_of(found: Mapping[str, Any], mark: Mark | None) -> Deployment:
         irreversible=irreversible,
         approve=mark.approve if mark else (),
         unread=mark.unread if mark else (),
-        founds=not found.get("sourceServiceRevisions"),
-        unstoppable=forward and stage == CLEAN_UP,
+        creates_service=not details.get("sourceServiceRevisions"),
+        unstoppable=is_running and stage == CLEAN_UP,
     )
 
 
-def rollback(found: Mapping[str, Any]) -> Deployment:
-    """The rollback of a deployment. ``statusReason`` says why it failed, and ``rollback.reason``
-    only why it began."""
-    progress = _ENDS_BACK.get(str(found["status"]), Progress.RUNNING)
+def parse_rollback(details: Mapping[str, Any]) -> Deployment:
+    """Represent an ECS deployment's rollback as a separate ``Deployment``.
+
+    ECS's ``statusReason`` says why the rollback failed, and ``rollback.reason`` only why it began.
+    """
+    progress = _ROLLBACK_RESULTS.get(str(details["status"]), Progress.RUNNING)
     failed = progress is Progress.FAILED
     return Deployment(
-        id=rollback_of(id_of(found)),
+        id=build_rollback_id(get_deployment_id(details)),
         progress=progress,
-        traffic=_traffic(found),
+        traffic=_parse_traffic(details),
         ended_by=EndedBy.ENGINE if failed else EndedBy.NOTHING,
-        message=str(found.get("statusReason") or _reason(found)) if failed else "",
-        undoes=id_of(found),
+        message=str(details.get("statusReason") or _get_end_reason(details)) if failed else "",
+        undoes=get_deployment_id(details),
     )
 
 
-def _stage(reported: str, traffic: Traffic | None) -> str:
-    """Map ECS's stage to ours. AWS documents no stage for the pause between two traffic steps; its
-    guide calls that a bake time too."""
+def _normalize_stage(reported: str, traffic: Traffic | None) -> str:
+    """Return ECS's lifecycle stage, counting a pause between traffic steps as part of the shift.
+
+    AWS documents no stage for that pause, and its guide calls it a bake time too.
+    """
     between_steps = reported == BAKE_TIME and traffic is not None and traffic.blue > 0
     return SHIFT if between_steps else reported
 
 
-def _progress(status: str, ended_by: EndedBy) -> Progress:
+def _parse_progress(status: str, ended_by: EndedBy) -> Progress:
     """Map ECS's status to ours. An unknown status counts as running."""
     if status == _SUCCESSFUL:
         return Progress.SUCCEEDED
     if status.startswith("ROLLBACK_"):
         return Progress.STOPPED if ended_by is EndedBy.REQUEST else Progress.FAILED
-    return Progress.STOPPED if status in _STOPS else Progress.RUNNING
+    return Progress.STOPPED if status in _STOPPED_STATUSES else Progress.RUNNING
 
 
-def _ended_by(found: Mapping[str, Any]) -> EndedBy:
-    """What ended the deployment. ECS has no field for it: it names alarms, and has a sentence for
-    everything else. It calls its own shift of the traffic a lifecycle hook too."""
-    if (found.get("alarms") or {}).get("triggeredAlarmNames"):
+def _classify_end(details: Mapping[str, Any]) -> EndedBy:
+    """Work out what ended an unsuccessful deployment: an alarm, a hook, a stop request or ECS.
+
+    Except for alarms, ECS reports this only as text. That text also calls ECS's own load balancer
+    update a lifecycle hook.
+    """
+    if (details.get("alarms") or {}).get("triggeredAlarmNames"):
         return EndedBy.ALARM
-    reason = _reason(found).lower()
+    reason = _get_end_reason(details).lower()
     if "lifecycle hook" in reason and "elasticloadbalancing:" not in reason:
         return EndedBy.CHECK
-    by_hand = str(found["status"]) == "ROLLBACK_REQUESTED" or "by user" in reason
-    return EndedBy.REQUEST if by_hand else EndedBy.ENGINE
+    stopped_manually = str(details["status"]) == "ROLLBACK_REQUESTED" or "by user" in reason
+    return EndedBy.REQUEST if stopped_manually else EndedBy.ENGINE
 
 
-def _reason(found: Mapping[str, Any]) -> str:
-    undone = found.get("rollback") or {}
-    return str(undone.get("reason") or found.get("statusReason") or "ECS reported no reason")
+def _get_end_reason(details: Mapping[str, Any]) -> str:
+    """Return ECS's explanation of why the deployment was rolled back or stopped."""
+    rollback_info = details.get("rollback") or {}
+    return str(
+        rollback_info.get("reason") or details.get("statusReason") or "ECS reported no reason"
+    )
 
 
-def _traffic(found: Mapping[str, Any]) -> Traffic | None:
-    green = (found.get("targetServiceRevision") or {}).get("requestedProductionTrafficWeight")
-    if green and found["status"] == "ROLLBACK_SUCCESSFUL":
+def _parse_traffic(details: Mapping[str, Any]) -> Traffic | None:
+    """Return blue's and green's percentages of the production traffic, or ``None`` if ECS reports
+    none."""
+    green = (details.get("targetServiceRevision") or {}).get("requestedProductionTrafficWeight")
+    if green and details["status"] == "ROLLBACK_SUCCESSFUL":
         green = 0  # ECS may still show the weight from before
     return None if green is None else Traffic(100.0 - float(green), float(green))
 
@@ -155,87 +170,108 @@ class ServiceDeployments:
     def __init__(
         self, ecs: Any, cluster: str, service: str, logged: LoggedDetails, *, moved: bool = False
     ) -> None:
-        """``moved``: CodeDeploy deployed the service before, so ECS bootstraps nothing."""
+        """Set ``moved`` for a service migrated from CodeDeploy, whose first ECS deployment doesn't
+        create it."""
         self._ecs = ecs
         self._moved = moved
         self._listed = ListedDeployments(ecs, cluster, service, logged)
 
     def describe(self, deployment: str) -> Deployment:
-        """Read the deployment, or its rollback."""
-        itself, back = without_rollback(deployment)
-        found = next(self._listed.described([self._listed.arn(itself)]), None)
-        if found is None:
+        """Read a deployment or, for an ID that ends in ``-rollback``, its rollback.
+
+        If a later deployment stopped this one, the result includes that deployment's ID.
+        """
+        ecs_id, is_rollback = split_rollback_id(deployment)
+        details = next(self._listed.describe_all([self._listed.build_arn(ecs_id)]), None)
+        if details is None:
             raise MissingResource(
-                f"ECS service deployment {itself} was not found (history is kept for 90 days)"
+                f"ECS service deployment {ecs_id} was not found (history is kept for 90 days)"
             )
-        if back:
-            return rollback(found)
-        read = deployment_of(self._with_alarms(found), self._listed.mark(found))
-        if read.founds and (self._moved or self._runs_beside(found)):
-            read = replace(read, founds=False)
-        if not is_replaced(found):
-            return read
-        later = self._listed.briefs(createdAt={"after": found["createdAt"]})
-        next_ones = [id_of(one) for one in later if id_of(one) != itself]
-        return replace(read, replaced_by=next_ones[-1] if next_ones else None)
+        if is_rollback:
+            return parse_rollback(details)
+        parsed = parse_deployment(self._fill_in_alarms(details), self._listed.mark(details))
+        if parsed.creates_service and (self._moved or self._is_other_revision_running(details)):
+            parsed = replace(parsed, creates_service=False)
+        if not is_replaced(details):
+            return parsed
+        later = self._listed.list_summaries(createdAt={"after": details["createdAt"]})
+        later_ids = [
+            get_deployment_id(summary) for summary in later if get_deployment_id(summary) != ecs_id
+        ]
+        return replace(parsed, replaced_by=later_ids[-1] if later_ids else None)
 
-    def _with_alarms(self, found: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Add the service's alarms to a running deployment: AWS does not promise to show
-        its own."""
-        reported = found.get(_CONFIGURATION) or {}
-        if "alarms" in reported or found["status"] not in ACTIVE:
-            return found
+    def _fill_in_alarms(self, details: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Copy the service's alarm settings into an active deployment's details, if ECS omitted
+        them."""
+        reported = details.get(_CONFIGURATION) or {}
+        if "alarms" in reported or details["status"] not in ACTIVE:
+            return details
         alarms = (self._listed.service().get(_CONFIGURATION) or {}).get("alarms")
-        return {**found, _CONFIGURATION: {**reported, "alarms": alarms}}
+        return {**details, _CONFIGURATION: {**reported, "alarms": alarms}}
 
-    def _runs_beside(self, found: Mapping[str, Any]) -> bool:
-        """Whether tasks of another revision run. Then this is not the first deployment, although it
-        names nothing that it replaces. The hooks let a first one through, and those tasks would
-        stop."""
-        own = started_by(found["targetServiceRevision"]["arn"])
+    def _is_other_revision_running(self, details: Mapping[str, Any]) -> bool:
+        """Return whether the service runs tasks of a revision other than this deployment's.
+
+        If so, the deployment isn't the service's first, even if it lists no source revision. That
+        matters because the hooks skip their checks for a first deployment.
+        """
+        own_id = build_task_set_id(details["targetServiceRevision"]["arn"])
         service = self._listed.service()
-        running = (*(service.get("deployments") or ()), *(service.get("taskSets") or ()))
-        return any(one["id"] != own and one.get("runningCount") for one in running)
+        task_sets = (*(service.get("deployments") or ()), *(service.get("taskSets") or ()))
+        return any(
+            task_set["id"] != own_id and task_set.get("runningCount") for task_set in task_sets
+        )
 
     def brief(self, deployment: str) -> Deployment:
-        """Like :meth:`describe`: the full description costs no further call."""
+        """Read the deployment. With ECS, there's no cheaper call than the full :meth:`describe`."""
         return self.describe(deployment)
 
     def stop(self, deployment: str) -> None:
         """Have ECS roll the deployment back."""
-        arn = self._listed.arn(without_rollback(deployment)[0])
+        arn = self._listed.build_arn(split_rollback_id(deployment)[0])
         try:
             self._ecs.stop_service_deployment(serviceDeploymentArn=arn, stopType="ROLLBACK")
         except ClientError as error:
-            if code(error) != _OVER:
+            if code(error) != _TOO_LATE_ERROR:
                 raise
 
     def active(self) -> str | None:
-        """The service's deployment that has not ended, or the rollback that has not."""
-        for one in self._listed.briefs(status=list(ACTIVE)):
-            back = one["status"] in ROLLING_BACK
-            return rollback_of(id_of(one)) if back else id_of(one)
+        """Return the ID of the service's deployment or rollback in progress, or ``None``."""
+        for summary in self._listed.list_summaries(status=list(ACTIVE)):
+            is_rollback = summary["status"] in ROLLING_BACK
+            return (
+                build_rollback_id(get_deployment_id(summary))
+                if is_rollback
+                else get_deployment_id(summary)
+            )
         return None
 
     def of_execution(self, execution: str, since: str) -> str | None:
-        """The deployment that this execution started, even if it has ended."""
-        mark = mark_for(execution, "none:0").execution
-        found = (one for one, its in self._since(since) if its.execution == mark)
-        return next((id_of(one) for one in found), None)
+        """Return the ID of the deployment that this execution started, even if it has ended, or
+        ``None``."""
+        execution_key = mark_for(execution, "none:0").execution
+        matches = (
+            details
+            for details, mark in self._list_ours_since(since)
+            if mark.execution == execution_key
+        )
+        return next((get_deployment_id(details) for details in matches), None)
 
     def ended_well(self) -> Iterator[Deployed]:
-        """The deployments of our executions that succeeded, newest first."""
-        for _, mark in self._listed.ours(status=["SUCCESSFUL"]):
+        """Yield the successful deployments that quorumshift started, newest first."""
+        for _, mark in self._listed.list_ours(status=["SUCCESSFUL"]):
             yield Deployed(mark.revision, mark.over, mark.irreversible, mark.was)
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
-        """The last deployment that one of our executions started."""
-        for one, mark in self._since(since):
-            return OwnDeployment(id_of(one), mark.execution)
+        """Return the latest deployment that quorumshift started after ``since``, or ``None``."""
+        for details, mark in self._list_ours_since(since):
+            return OwnDeployment(get_deployment_id(details), mark.execution)
         return None
 
-    def _since(self, since: str) -> Iterator[tuple[dict[str, Any], Any]]:
-        return self._listed.ours(createdAt={"after": since})
+    def _list_ours_since(self, since: str) -> Iterator[tuple[dict[str, Any], Any]]:
+        """List the deployments that quorumshift started after ``since`` with their marks, newest
+        first."""
+        return self._listed.list_ours(createdAt={"after": since})
 
 
 class ServiceAlarms:
@@ -246,8 +282,13 @@ class ServiceAlarms:
         self._cloudwatch = cloudwatch
 
     def describe(self) -> tuple[Alarm, ...]:
-        """Read all alarms. None counts as off, although the service may say so: that only shows
-        whether ECS watches the last deployment, and each of ours sets it anew."""
-        has = (self._listed.service().get("deploymentConfiguration") or {}).get("alarms") or {}
-        names = tuple(has.get("alarmNames") or ())
+        """Read the current state of the service's deployment alarms from CloudWatch.
+
+        The service's ``enable`` flag is ignored. It only reflects the last deployment, and each of
+        ours sets it again.
+        """
+        configuration = (self._listed.service().get("deploymentConfiguration") or {}).get(
+            "alarms"
+        ) or {}
+        names = tuple(configuration.get("alarmNames") or ())
         return alarms_of(self._cloudwatch, AlarmConfiguration(names, off=False))

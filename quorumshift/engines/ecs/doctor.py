@@ -40,9 +40,11 @@ class EcsNeeds(BlueGreenNeeds):
     not_found = NO_SERVICE
 
     def read_setup(self, aws: Aws) -> DeploymentSetup | None:
+        """Read the service's deployment settings, or return ``None`` if the service doesn't
+        exist."""
         names = aws.expected.names
-        found = active_service.find(aws("ecs"), names.cluster, names.service)
-        return _parse_setup(found, f"{names.cluster}/{names.service}") if found else None
+        service = active_service.find(aws("ecs"), names.cluster, names.service)
+        return _parse_setup(service, f"{names.cluster}/{names.service}") if service else None
 
     def role_permissions(self, aws: Aws, setup: DeploymentSetup) -> tuple[Permission, ...]:
         """Return the permissions of AmazonECSInfrastructureRolePolicyForLoadBalancers."""
@@ -54,19 +56,24 @@ class EcsNeeds(BlueGreenNeeds):
             "ModifyListener": setup.production | setup.test,
         }
         return tuple(
-            Permission(f"elasticloadbalancing:{name}", tuple(sorted(on)))
-            for name, on in needed.items()
+            Permission(f"elasticloadbalancing:{name}", tuple(sorted(resources)))
+            for name, resources in needed.items()
         )
 
     def shifts_by_rule(self, expected: Expected) -> bool:
+        """Return whether traffic is shifted in a listener rule. A service migrated from CodeDeploy
+        uses the default action."""
         return not expected.configuration.deployment.moved_from_codedeploy
 
     def takes_over(self, expected: Expected, controller: str) -> bool:
+        """Return whether the next deployment will migrate the service from CodeDeploy to ECS's
+        controller."""
         return (
             expected.configuration.deployment.moved_from_codedeploy and controller == OF_CODEDEPLOY
         )
 
     def controller_fix(self, expected: Expected, controller: str) -> str:
+        """Return the advice for a service whose deployment controller isn't ECS."""
         if controller != OF_CODEDEPLOY:
             return SECOND_SERVICE
         return (
@@ -79,20 +86,23 @@ NEEDS = EcsNeeds()
 
 
 def _parse_setup(service: Mapping[str, Any], name: str) -> DeploymentSetup:
-    has = service.get("deploymentConfiguration") or {}
-    alarms = has.get("alarms") or {}
-    balancers = [one for one in service.get("loadBalancers") or () if one.get("targetGroupArn")]
-    advanced = [one.get("advancedConfiguration") or {} for one in balancers]
+    """Convert a service from DescribeServices to the deployment settings that ``doctor`` checks."""
+    configuration = service.get("deploymentConfiguration") or {}
+    alarms = configuration.get("alarms") or {}
+    balancers = [
+        entry for entry in service.get("loadBalancers") or () if entry.get("targetGroupArn")
+    ]
+    advanced = [entry.get("advancedConfiguration") or {} for entry in balancers]
     production, test = (
-        frozenset(str(one[key]) for one in advanced if one.get(key)) for key in _RULES
+        frozenset(str(entry[key]) for entry in advanced if entry.get(key)) for key in _RULES
     )
     groups = [
-        *(str(one["targetGroupArn"]) for one in balancers),
-        *(str(one["alternateTargetGroupArn"]) for one in advanced if one),
+        *(str(entry["targetGroupArn"]) for entry in balancers),
+        *(str(entry["alternateTargetGroupArn"]) for entry in advanced if entry),
     ]
     return DeploymentSetup(
         platform="ECS",
-        role=next((str(one.get("roleArn") or "") for one in advanced), ""),
+        role=next((str(entry.get("roleArn") or "") for entry in advanced), ""),
         services=(name,),
         targets=frozenset(map(group_name, groups)),
         production=frozenset(map(listener_of, production)),
@@ -101,13 +111,14 @@ def _parse_setup(service: Mapping[str, Any], name: str) -> DeploymentSetup:
         alarms=tuple(alarms.get("alarmNames") or ()),
         alarms_off=alarms.get("enable") is False,
         rules=production | test,
-        hooks=frozenset(_parse_hooks(has)),
-        hook_roles=hook_roles(has),
+        hooks=frozenset(_parse_hooks(configuration)),
+        hook_roles=hook_roles(configuration),
         target_arns=frozenset(groups),
     )
 
 
 def _parse_hooks(configuration: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield a (lifecycle stage, function name) pair for every stage of every configured hook."""
     for hook in configuration.get("lifecycleHooks") or ():
         function = str(hook.get("hookTargetArn") or "").rpartition(":")[2]
         yield from ((str(stage), function) for stage in hook.get("lifecycleStages") or ())
@@ -116,9 +127,9 @@ def _parse_hooks(configuration: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 def required_hooks(expected: Expected) -> frozenset[tuple[str, str]]:
     """List each lifecycle stage at which ECS must invoke a hook, with the hook's function."""
     return frozenset(
-        (stage, expected.names.function(each.hook))
-        for each in stages_of_hooks()
-        for stage in each.stages
+        (stage, expected.names.function(entry.hook))
+        for entry in stages_of_hooks()
+        for stage in entry.stages
     )
 
 
@@ -127,49 +138,49 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
     """Check that the service names our hooks, both rules, both target groups and the alarms."""
     name = "lifecycle hooks"
     missing = f"ECS service {expected.names.service} is missing or inactive"
-    found = checks.value(facts[read_setup], name, missing, REDEPLOY, pending.deployment)
-    if found is None:
+    setup = checks.value(facts[read_setup], name, missing, REDEPLOY, pending.deployment)
+    if setup is None:
         checks.skip(because("the ECS service is missing or unreadable"), *_REST)
         return
     if (service := facts[read_service].value) and NEEDS.takes_over(expected, service.controller):
-        why = because(
+        reason = because(
             "these settings will be added by the deployment that switches the service to the ECS "
             "controller"
         )
-        checks.skip(why, name, *_REST[:-1])
-        _takeover(checks, expected, facts)
+        checks.skip(reason, name, *_REST[:-1])
+        _check_target_groups_attached(checks, expected, facts)
         check_active(checks, facts)
         return
     adopted = expected.configuration.adopted_from_ecs
-    if adopted and not found.production:
+    if adopted and not setup.production:
         checks.fail(name, "the service has no listener rule or alternate target group", ROLLS)
         checks.skip(because("ECS can't shift the service's traffic"), *_REST)
         return
-    _hooks(checks, name, expected, found, pending)
-    before_first = adopted and not required_hooks(expected) & found.hooks
-    if before_first and not found.test:  # the first deployment names the rule
-        found = replace(found, test=frozenset({expected.adopt.test_listener}))
+    _check_hooks(checks, name, expected, setup, pending)
+    never_deployed = adopted and not required_hooks(expected) & setup.hooks
+    if never_deployed and not setup.test:  # the first deployment names the rule
+        setup = replace(setup, test=frozenset({expected.adopt.test_listener}))
     check_setup_listeners(
-        checks, "rules", expected, facts, found, "correct [adopt]" if adopted else REDEPLOY
+        checks, "rules", expected, facts, setup, "correct [adopt]" if adopted else REDEPLOY
     )
     fix = "check [names]" if adopted else REDEPLOY
-    check_setup_targets(checks, "target groups of the service", facts, found, fix)
-    lost = {*found.alarms} - {*expected.configuration.alarms.own, *expected.names.alarms}
-    if before_first and lost and not found.alarms_off:
-        seen = f"{listed(lost)} would be removed from the service's deployment alarms"
+    check_setup_targets(checks, "target groups of the service", facts, setup, fix)
+    dropped_alarms = {*setup.alarms} - {*expected.configuration.alarms.own, *expected.names.alarms}
+    if never_deployed and dropped_alarms and not setup.alarms_off:
+        problem = f"{listed(dropped_alarms)} would be removed from the service's deployment alarms"
         checks.fail(
             "alarms",
-            seen,
+            problem,
             "add these alarms to alarms.own, or the first deployment will be rejected",
         )
-    elif before_first:
+    elif never_deployed:
         checks.skip(because("the first deployment adds the alarms"), "alarms")
     else:
-        check_alarms(checks, facts, found)
+        check_alarms(checks, facts, setup)
     check_active(checks, facts)
 
 
-def _takeover(checks: Checklist, expected: Expected, facts: Facts) -> None:
+def _check_target_groups_attached(checks: Checklist, expected: Expected, facts: Facts) -> None:
     """Check that the production or the test listener names each target group. ECS needs that
     to deploy; CodeDeploy does not."""
     name = "target groups of the listeners"
@@ -177,39 +188,44 @@ def _takeover(checks: Checklist, expected: Expected, facts: Facts) -> None:
     if listeners is None or targets is None:
         checks.skip(because("the listeners or target groups are missing or unreadable"), name)
         return
-    both = our_listeners(expected, listeners)
-    named = {group for one in both if one for group in one.weights}
-    lacking = [one.name for one in targets if one.arn not in named]
+    service_listeners = our_listeners(expected, listeners)
+    attached = {group for resource in service_listeners if resource for group in resource.weights}
+    unattached = [resource.name for resource in targets if resource.arn not in attached]
     checks.require(
-        not lacking,
+        not unattached,
         name,
-        f"{listed(lacking)} isn't attached to either listener"
-        if lacking
+        f"{listed(unattached)} isn't attached to either listener"
+        if unattached
         else "both target groups are attached to a listener",
         "add the target group to both listeners' default actions with weight 0 (`aws elbv2 "
         "modify-listener`). ECS can only deploy to target groups that are attached to a listener",
     )
 
 
-def _hooks(
-    checks: Checklist, name: str, expected: Expected, found: DeploymentSetup, pending: PendingStacks
+def _check_hooks(
+    checks: Checklist, name: str, expected: Expected, setup: DeploymentSetup, pending: PendingStacks
 ) -> None:
-    brought, required = expected.configuration.layout.brings_hooks, required_hooks(expected)
-    lacking = {at for at, _ in required - found.hooks}
+    """Check that the service has all our lifecycle hooks, and that ``adopt.hook_roles`` lists the
+    roles of its other hooks."""
+    deployments_add_hooks, required = (
+        expected.configuration.layout.brings_hooks,
+        required_hooks(expected),
+    )
+    missing_stages = {stage for stage, _ in required - setup.hooks}
     if pending.deployment:
         checks.skip(pending.deployment, name)
     else:
         checks.require(
-            not lacking,
+            not missing_stages,
             name,
-            f"quorumshift's hooks are missing for {listed(lacking)}"
-            if lacking
+            f"quorumshift's hooks are missing for {listed(missing_stages)}"
+            if missing_stages
             else f"{len(required)} stages",
-            f"{'run `quorumshift deploy` to add them' if brought else REDEPLOY}. Until then, the "
-            "quorum is unprotected during those stages",
+            f"{'run `quorumshift deploy` to add them' if deployments_add_hooks else REDEPLOY}. "
+            "Until then, the quorum is unprotected during those stages",
         )
-    roles = {role for function, role in found.hook_roles if function not in expected.hooks}
-    if brought and roles:
+    roles = {role for function, role in setup.hook_roles if function not in expected.hooks}
+    if deployments_add_hooks and roles:
         unknown = roles - set(expected.adopt.hook_roles)
         checks.require(
             not unknown,

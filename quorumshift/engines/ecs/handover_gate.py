@@ -20,7 +20,7 @@ from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.ports.deployments import AlarmReader, DeploymentReader, Handovers
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.retries import describe_asked
+from quorumshift.usecases.retries import describe_hook_deployment
 
 _HOLD_SECONDS = 50.0
 """How long one invocation waits, so that ECS learns of the end soon, in real seconds."""
@@ -51,80 +51,114 @@ class HandoverGate:
     alarms: AlarmReader
 
     def answer(self, call: HookCall) -> HookReply:
-        """What to return to ECS. Raises ``Transient``."""
+        """Decide whether ECS may continue past the last hook, must roll back, or should call again.
+
+        The handover starts once green has served for ``watch_minutes``, passed the metric checks
+        and received any approval. Raises ``Transient``.
+        """
         if call.stage in GUARDED:
-            return self._guard(call)
-        described = describe_asked(self.deployments, call.deployment)
-        if described.founds:
+            return self._wait_for_votes_on_blue(call)
+        details = describe_hook_deployment(self.deployments, call.deployment)
+        if details.creates_service:
             return HookReply(HookStatus.SUCCEEDED)
-        if described.progress is not Progress.RUNNING:  # ECS called late, and ignores the result
+        if details.progress is not Progress.RUNNING:  # ECS called late, and ignores the result
             return HookReply(HookStatus.FAILED)
-        watched = self._watched(call)
-        if (left := self.watch_minutes * 60 - watched.waited) > 0:
-            pause = min(_WATCH_SECONDS, left)
-            return replace(watched, waited=watched.waited + pause).again(pause)
-        if not self.votes_may_move(described):
-            return watched.again(_WATCH_SECONDS)
-        if (approved := self.approved(described)) is None:
-            return watched.again(_APPROVAL_SECONDS)
+        timed_call = self._update_time_waited(call)
+        if (seconds_left := self.watch_minutes * 60 - timed_call.waited) > 0:
+            pause = min(_WATCH_SECONDS, seconds_left)
+            return replace(timed_call, waited=timed_call.waited + pause).retry_after(pause)
+        if not self.votes_may_move(details):
+            return timed_call.retry_after(_WATCH_SECONDS)
+        if (approved := self.approved(details)) is None:
+            return timed_call.retry_after(_APPROVAL_SECONDS)
         if not approved:
             return HookReply(HookStatus.FAILED)
-        return self._hand_over(watched, described)
+        return self._hand_over(timed_call, details)
 
-    def _hand_over(self, call: HookCall, described: Deployment) -> HookReply:
-        """Drive the handover. While an alarm fires, none begins and blue does not stop. ECS may not
-        heed alarms during a hook, and the poll waits a minute before it stops the deployment."""
-        if not self._has_begun(call.deployment) and self._alarm_fires(described):
-            return call.again(_ALARM_SECONDS)
+    def _hand_over(self, call: HookCall, details: Deployment) -> HookReply:
+        """Start the handover to green, wait briefly for it, and return the reply for ECS.
+
+        A firing alarm delays both the start and, unless the deployment is irreversible, the passing
+        reply. That's needed because ECS may ignore alarms during a hook, and our poll waits a
+        minute before it stops the deployment.
+        """
+        if not self._has_handover_started(call.deployment) and self._is_alarm_firing(details):
+            return call.retry_after(_ALARM_SECONDS)
         self.handovers.start(call.deployment, RETURNED, Colour.GREEN)
-        reply = self._hold(call, lambda: self._handed_over(call.deployment))
-        may_go_back = reply.status is HookStatus.SUCCEEDED and not described.irreversible
-        return call.again(_ALARM_SECONDS) if may_go_back and self._alarm_fires(described) else reply
-
-    def _has_begun(self, deployment: str) -> bool:
-        return self.handovers.state(deployment).running or self._handed_over(deployment) is not None
-
-    def _alarm_fires(self, described: Deployment) -> bool:
-        """Whether an alarm fires, for a deployment that the poll would stop. Any other would wait
-        until ECS gives up on the hook, and rolls it back."""
-        watched = described.revision is not None and not described.ignores_alarms
-        return watched and any(
-            alarm.firing and not described.ignores(alarm.name) for alarm in self.alarms.describe()
+        reply = self._wait_for_result(call, lambda: self._read_handover_result(call.deployment))
+        can_roll_back = reply.status is HookStatus.SUCCEEDED and not details.irreversible
+        return (
+            call.retry_after(_ALARM_SECONDS)
+            if can_roll_back and self._is_alarm_firing(details)
+            else reply
         )
 
-    def _watched(self, call: HookCall) -> HookCall:
-        """The call, with how long green has been watched. Each round takes a little longer than was
-        requested. In a day that adds up to an hour, which the votes need."""
+    def _has_handover_started(self, deployment: str) -> bool:
+        """Return whether the deployment's handover is running or has already ended."""
+        return (
+            self.handovers.state(deployment).running
+            or self._read_handover_result(deployment) is not None
+        )
+
+    def _is_alarm_firing(self, details: Deployment) -> bool:
+        """Return whether an alarm is firing that will make ``PollDeployment`` stop this deployment.
+
+        Waiting for any other alarm would only block the hook until ECS times out and rolls back.
+        """
+        watches_alarms = details.revision is not None and not details.ignores_alarms
+        return watches_alarms and any(
+            alarm.firing and not details.ignores(alarm.name) for alarm in self.alarms.describe()
+        )
+
+    def _update_time_waited(self, call: HookCall) -> HookCall:
+        """Return the call with ``waited`` raised to the time that has really passed since the first
+        call.
+
+        ECS always calls back slightly late. Over a day, that would use up the hour reserved for the
+        handover.
+        """
         now = self.clock.now()
         since = call.since or now
         return replace(call, waited=max(call.waited, int(now - since)), since=since)
 
-    def _guard(self, call: HookCall) -> HookReply:
-        """Hold tasks until their votes have left. In a rollback the traffic is back already."""
-        if call.stage != RECONCILE and not self._goes_back(call):
-            return HookReply(HookStatus.SUCCEEDED)
-        return self._hold(call, lambda: self._votes_are_back(call))
+    def _wait_for_votes_on_blue(self, call: HookCall) -> HookReply:
+        """In a rollback or ECS's reconcile stage, delay ECS until the tasks that it will stop have
+        left the cluster. Otherwise, pass at once.
 
-    def _goes_back(self, call: HookCall) -> bool:
+        In a rollback, the traffic is already back on blue at this point.
+        """
+        if call.stage != RECONCILE and not self._is_rolling_back(call):
+            return HookReply(HookStatus.SUCCEEDED)
+        return self._wait_for_result(call, lambda: self._move_votes_to_blue(call))
+
+    def _is_rolling_back(self, call: HookCall) -> bool:
+        """Return whether the hook was invoked for a rollback, asking ECS if the event doesn't
+        say."""
         if call.back is not None:
             return call.back
-        described = describe_asked(self.deployments, call.deployment)
-        return described.progress is not Progress.RUNNING
+        details = describe_hook_deployment(self.deployments, call.deployment)
+        return details.progress is not Progress.RUNNING
 
-    def _hold(self, call: HookCall, find: Callable[[], bool | None]) -> HookReply:
-        until = self.clock.now() + _HOLD_SECONDS
-        while (found := find()) is None:
-            if self.clock.now() >= until:
-                return call.again(_AGAIN_SECONDS)
+    def _wait_for_result(self, call: HookCall, read_result: Callable[[], bool | None]) -> HookReply:
+        """Poll ``read_result``, and pass or fail the hook accordingly. If it keeps returning
+        ``None``, ask ECS to call again."""
+        deadline = self.clock.now() + _HOLD_SECONDS
+        while (passed := read_result()) is None:
+            if self.clock.now() >= deadline:
+                return call.retry_after(_AGAIN_SECONDS)
             self.clock.sleep(_PAUSE_SECONDS)
-        return HookReply(HookStatus.SUCCEEDED if found else HookStatus.FAILED)
+        return HookReply(HookStatus.SUCCEEDED if passed else HookStatus.FAILED)
 
-    def _handed_over(self, deployment: str) -> bool | None:
+    def _read_handover_result(self, deployment: str) -> bool | None:
+        """Return whether the deployment's handover succeeded, or ``None`` if it has no result
+        yet."""
         return self.handovers.succeeded(deployment, self.clock.now() - GRACE_SECONDS)
 
-    def _votes_are_back(self, call: HookCall) -> bool | None:
-        """``True``: only the tasks that stay are members. Otherwise ``None``, and the votes are on
-        their way to them."""
+    def _move_votes_to_blue(self, call: HookCall) -> bool | None:
+        """Start a handover to the blue tasks if other members remain and none is running.
+
+        Returns ``True`` once only blue tasks are members, and ``None`` until then.
+        """
         if self.handovers.state(call.deployment).running:
             return None
         observation = self.observer.observe(call.deployment)

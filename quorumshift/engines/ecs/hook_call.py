@@ -49,26 +49,30 @@ class HookCall:
 
     @classmethod
     def read(cls, event: Any) -> HookCall | None:
-        """Read a function's event. ``None``: it is no call of ECS."""
+        """Parse a Lambda event, or return ``None`` if it isn't an ECS lifecycle hook event."""
         if not isinstance(event, dict) or "lifecycleStage" not in event:
             return None
         stage, details = str(event["lifecycleStage"]), event.get("executionDetails") or {}
-        kept = event.get("hookDetails")
-        kept = kept if isinstance(kept, dict) else {}
-        waited, since = kept.get(_WAITED), kept.get(_SINCE)
-        green = _weight(details, "productionTrafficWeights")
+        hook_details = event.get("hookDetails")
+        hook_details = hook_details if isinstance(hook_details, dict) else {}
+        waited, since = hook_details.get(_WAITED), hook_details.get(_SINCE)
+        green = _get_green_weight(details, "productionTrafficWeights")
         return cls(
             deployment=str(event.get("resourceArn") or "").rpartition("/")[2],
             stage=stage,
-            back=_goes_back(stage, details),
+            back=_detect_rollback(stage, details),
             green=float(green) if isinstance(green, int | float) else 0.0,
             waited=waited if isinstance(waited, int) else 0,
             since=float(since) if isinstance(since, int | float) else 0.0,
-            asked={key: kept[key] for key in (FOR, AT) if FOR in kept and key in kept},
+            asked={
+                key: hook_details[key]
+                for key in (FOR, AT)
+                if FOR in hook_details and key in hook_details
+            },
         )
 
-    def again(self, seconds: int) -> HookReply:
-        """Return that there is no result yet, and ECS is to retry after so many of its seconds."""
+    def retry_after(self, seconds: int) -> HookReply:
+        """Build the reply that asks ECS to invoke the hook again after ``seconds``."""
         return HookReply(HookStatus.IN_PROGRESS, seconds, self.waited, self.since)
 
 
@@ -86,27 +90,37 @@ class HookReply:
     waited: int = 0
     since: float = 0.0
 
-    def document(self, asked: Mapping[str, Any] | None = None) -> dict[str, Any]:
-        """Build the response for ECS. ``asked``: what the next invocation needs again
-        (``HookCall``), because the returned details may replace those that ECS had."""
-        answer: dict[str, Any] = {"hookStatus": self.status.name}
+    def document(self, request_details: Mapping[str, Any] | None = None) -> dict[str, Any]:
+        """Build the JSON response for ECS.
+
+        A request to retry repeats ``request_details``, because the returned ``hookDetails`` may
+        replace the ones that ECS had.
+        """
+        response: dict[str, Any] = {"hookStatus": self.status.name}
         if self.status is HookStatus.IN_PROGRESS:
-            kept = {_WAITED: self.waited, **({_SINCE: self.since} if self.since else {})}
-            answer |= {"callBackDelay": self.again, "hookDetails": {**(asked or {}), **kept}}
-        return answer
+            hook_details = {_WAITED: self.waited, **({_SINCE: self.since} if self.since else {})}
+            response |= {
+                "callBackDelay": self.again,
+                "hookDetails": {**(request_details or {}), **hook_details},
+            }
+        return response
 
 
-def _goes_back(stage: str, details: Mapping[str, Any]) -> bool | None:
-    """Whether this is a rollback: otherwise the new revision gets test traffic. The guide only
-    shows what the users' traffic looks like in a rollback ("Lifecycle hooks during rollback")."""
+def _detect_rollback(stage: str, details: Mapping[str, Any]) -> bool | None:
+    """Return whether the event belongs to a rollback, or ``None`` if it has no weights to tell
+    from.
+
+    A test traffic shift is a rollback if the new revision gets no traffic. The production weights
+    are the fallback, because AWS documents only those ("Lifecycle hooks during rollback").
+    """
     if stage != TEST_SHIFT:
         return False
     for weights in ("testTrafficWeights", "productionTrafficWeights"):
-        if (share := _weight(details, weights)) is not None:
+        if (share := _get_green_weight(details, weights)) is not None:
             return bool(share == 0)
     return None
 
 
-def _weight(details: Mapping[str, Any], which: str) -> Any:
-    """The new revision's percent; ``None`` if the call does not say."""
-    return (details.get(which) or {}).get(details.get("targetServiceRevisionArn"))
+def _get_green_weight(details: Mapping[str, Any], key: str) -> Any:
+    """Return the new revision's traffic percentage from the weights under ``key``, or ``None``."""
+    return (details.get(key) or {}).get(details.get("targetServiceRevisionArn"))

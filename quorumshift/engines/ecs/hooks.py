@@ -18,8 +18,8 @@ _RETRY_SECONDS = 30
 """When ECS invokes a hook again that has no result yet, in AWS's time."""
 
 
-def handle(hook: Hook, event: Any) -> dict[str, Any]:
-    """Return the hook's result as ECS reads it.
+def handle_hook_event(hook: Hook, event: Any) -> dict[str, Any]:
+    """Run the hook for a Lambda event, and return the response that ECS expects.
 
     An exception would end the deployment at once, or its rollback. So the hook is retried after a
     transient error, and after any error while tasks wait for their votes to leave.
@@ -28,13 +28,13 @@ def handle(hook: Hook, event: Any) -> dict[str, Any]:
     if call is None:  # CodeDeploy's, while the service moves to ECS
         return hook.run(HookInvocation.read(event))
     try:
-        reply = _run(hook, call)
+        reply = _run_hook(hook, call)
     except Exception as error:  # noqa: BLE001 # ECS takes an exception for a failed hook
         reason = f"{type(error).__name__}: {error}"
         logger.error("The %s hook failed: %s", call.stage, reason)
         guards_votes = call.back is not False or call.stage == RECONCILE
         if guards_votes or isinstance(error, Transient):
-            reply = call.again(_RETRY_SECONDS)
+            reply = call.retry_after(_RETRY_SECONDS)
         else:
             hook.log_failure(call.deployment, reason)
             reply = HookReply(HookStatus.FAILED)
@@ -42,15 +42,20 @@ def handle(hook: Hook, event: Any) -> dict[str, Any]:
 
 
 def _allows_degraded(hook: Hook, call: HookCall) -> bool:
-    """Read the override from the first hook's event, because ECS may not show the mark elsewhere
-    yet. The service keeps the mark for deployments that others start, so it must be recent."""
+    """Return whether the hook's event shows that the deployment was requested with
+    ``allowDegraded``.
+
+    At the first hook, ECS may not show our mark anywhere else yet. The mark must be recent, because
+    the service keeps it for later deployments that other tools start.
+    """
     mark = read_mark(str(call.asked.get(FOR, "")))
     if mark is None or not mark.allows_degraded:
         return False
     return hook.handover_ports().clock.now() - float(call.asked.get(AT) or 0) <= OWN_SECONDS
 
 
-def _run(hook: Hook, call: HookCall) -> HookReply:
+def _run_hook(hook: Hook, call: HookCall) -> HookReply:
+    """Run the hook's checks or, for the last hook, the handover. Return the reply for ECS."""
     if hook.name == HOOKS[-1]:  # passes when the votes have moved, also back in a rollback
         from quorumshift.engines.ecs.handover_gate import HandoverGate
 
@@ -58,5 +63,5 @@ def _run(hook: Hook, call: HookCall) -> HookReply:
     degraded = _allows_degraded(hook, call)
     result = hook.run(HookInvocation(call.deployment, "", call.green, call.asked, degraded))
     if not result["answered"]:
-        return call.again(_RETRY_SECONDS)
+        return call.retry_after(_RETRY_SECONDS)
     return HookReply(HookStatus.SUCCEEDED if result["passed"] else HookStatus.FAILED)

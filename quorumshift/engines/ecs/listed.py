@@ -18,7 +18,7 @@ from quorumshift.engines.ecs.hook_call import AT, FOR
 from quorumshift.ports.deployments import Evidence
 
 LoggedDetails = Callable[[str], Mapping[str, Any]]
-"""Id of a deployment → the ``hookDetails`` that its first hook got. ECS may not show them again."""
+"""Returns the ``hookDetails`` that a deployment's first hook got, which ECS may not show again."""
 
 ROLLING_BACK = ("ROLLBACK_REQUESTED", "ROLLBACK_IN_PROGRESS")
 ACTIVE = ("PENDING", "IN_PROGRESS", "STOP_REQUESTED", *ROLLING_BACK)
@@ -26,14 +26,14 @@ ACTIVE = ("PENDING", "IN_PROGRESS", "STOP_REQUESTED", *ROLLING_BACK)
 OWN_SECONDS = 60.0
 """A service keeps its ``hookDetails``. So a later deployment of somebody else has our mark too.
 Ours is the first one, and was created within so many seconds of the time in the details."""
-_LISTED, _AT_ONCE = 100, 20
+_PAGE_SIZE, _BATCH_SIZE = 100, 20
 """The most deployments that one call of ListServiceDeployments returns, and that one call of
 DescribeServiceDeployments takes."""
 _SUCCESSFUL = "SUCCESSFUL"
-_GOES_BACK = (*ROLLING_BACK, "ROLLBACK_SUCCESSFUL")
-_BEFORE = timedelta(hours=1)
+_ROLLBACK_STATUSES = (*ROLLING_BACK, "ROLLBACK_SUCCESSFUL")
+_CREATION_MARGIN = timedelta(hours=1)
 """A deployment is older than the revision that it makes."""
-_LISTED_FOR = timedelta(days=85)
+_HISTORY_LIMIT = timedelta(days=85)
 """ECS refuses to list deployments since a time more than three months ago."""
 
 
@@ -45,84 +45,112 @@ class ListedDeployments:
     ) -> None:
         self._ecs = ecs
         self._logged = logged
-        self._which = {"cluster": cluster, "service": service}
+        self._service_arguments = {"cluster": cluster, "service": service}
 
     def service(self, *, whole: bool = False) -> dict[str, Any]:
-        """The service itself (``whole``: see ``active_service``). Raises ``MissingResource``."""
-        return active_service.describe(self._ecs, **self._which, whole=whole)
+        """Describe the ECS service, passing ``whole`` to ``active_service.describe``. Raises
+        ``MissingResource``."""
+        return active_service.describe(self._ecs, **self._service_arguments, whole=whole)
 
-    def arn(self, deployment: str) -> str:
-        """The ARN of a deployment, from its id."""
-        return f"{self._prefix}/{deployment}"
+    def build_arn(self, deployment: str) -> str:
+        """Build a service deployment's ARN from its ID."""
+        return f"{self._arn_prefix}/{deployment}"
 
-    def briefs(self, **which: Any) -> list[dict[str, Any]]:
-        """List the deployments (ListServiceDeployments documents no order). None for a service that
-        CodeDeploy still deploys, for which ECS may refuse to list any."""
-        asked: dict[str, Any] = {**self._which, "maxResults": _LISTED, **which}
+    def list_summaries(self, **filters: Any) -> list[dict[str, Any]]:
+        """List the deployments that match these ListServiceDeployments filters, newest first.
+
+        ECS documents no order, and may reject the call for a service that still uses CodeDeploy.
+        The list is then empty.
+        """
+        arguments: dict[str, Any] = {**self._service_arguments, "maxResults": _PAGE_SIZE, **filters}
         try:
-            listed = list(every(self._ecs.list_service_deployments, "serviceDeployments", **asked))
+            summaries = list(
+                every(self._ecs.list_service_deployments, "serviceDeployments", **arguments)
+            )
         except ClientError as error:
             if code(error) != "UnsupportedFeatureException":
                 raise
             return []
-        return sorted(listed, key=lambda one: one["createdAt"], reverse=True)
+        return sorted(summaries, key=lambda summary: summary["createdAt"], reverse=True)
 
-    def described(self, arns: Sequence[str]) -> Iterator[dict[str, Any]]:
-        """Describe these deployments, in the same order."""
-        for some in chunks(arns, _AT_ONCE):
-            found = self._ecs.describe_service_deployments(serviceDeploymentArns=some)
-            by_arn = {one["serviceDeploymentArn"]: one for one in found["serviceDeployments"]}
-            yield from (by_arn[arn] for arn in some if arn in by_arn)
+    def describe_all(self, arns: Sequence[str]) -> Iterator[dict[str, Any]]:
+        """Yield the details of these deployments in the given order, skipping any that ECS doesn't
+        find."""
+        for batch in chunks(arns, _BATCH_SIZE):
+            response = self._ecs.describe_service_deployments(serviceDeploymentArns=batch)
+            by_arn = {
+                details["serviceDeploymentArn"]: details
+                for details in response["serviceDeployments"]
+            }
+            yield from (by_arn[arn] for arn in batch if arn in by_arn)
 
-    def ours(self, **which: Any) -> Iterator[tuple[dict[str, Any], Mark]]:
-        """The deployments that our executions started, with their marks, newest first. It describes
-        no more of them than are read."""
-        last: tuple[dict[str, Any], Mark] | None = None
-        for one in self.described([each["serviceDeploymentArn"] for each in self.briefs(**which)]):
-            if (mark := self.mark(one)) is None:
+    def list_ours(self, **filters: Any) -> Iterator[tuple[dict[str, Any], Mark]]:
+        """Lazily yield the deployments that quorumshift started, with their marks, newest first.
+
+        Another tool's deployment inherits the service's mark, so only the oldest one with each mark
+        is ours.
+        """
+        candidate: tuple[dict[str, Any], Mark] | None = None
+        for details in self.describe_all(
+            [summary["serviceDeploymentArn"] for summary in self.list_summaries(**filters)]
+        ):
+            if (mark := self.mark(details)) is None:
                 continue
-            if last is not None and last[1] != mark:
-                yield last
-            last = one, mark  # of those with the same mark the oldest is ours
-        if last is not None:
-            yield last
+            if candidate is not None and candidate[1] != mark:
+                yield candidate
+            candidate = details, mark  # of those with the same mark the oldest is ours
+        if candidate is not None:
+            yield candidate
 
-    def purpose(self, found: Mapping[str, Any]) -> str:
-        """What a described deployment is for, with our mark, if an execution of ours started it."""
-        hooks = (found.get("deploymentConfiguration") or {}).get("lifecycleHooks") or ()
-        shown = [one["hookDetails"] for one in hooks if isinstance(one.get("hookDetails"), dict)]
-        details = next((one for one in shown if FOR in one), None)
-        if details is None and not shown:
-            details = self._logged(id_of(found))
+    def read_description(self, deployment: Mapping[str, Any]) -> str:
+        """Return the description that quorumshift stored in the deployment's ``hookDetails``.
+
+        If ECS omits those, they're read from the evidence log. The result is empty if there are
+        none, or if their timestamp shows that they were inherited from an earlier deployment.
+        """
+        hooks = (deployment.get("deploymentConfiguration") or {}).get("lifecycleHooks") or ()
+        hook_details = [
+            entry["hookDetails"] for entry in hooks if isinstance(entry.get("hookDetails"), dict)
+        ]
+        details = next((entry for entry in hook_details if FOR in entry), None)
+        if details is None and not hook_details:
+            details = self._logged(get_deployment_id(deployment))
         if not details:
             return ""
-        age = found["createdAt"].timestamp() - float(details.get(AT) or 0)
+        age = deployment["createdAt"].timestamp() - float(details.get(AT) or 0)
         return str(details[FOR]) if abs(age) <= OWN_SECONDS else ""
 
-    def mark(self, found: Mapping[str, Any]) -> Mark | None:
-        """The mark of the execution that started a described deployment."""
-        return read_mark(self.purpose(found))
+    def mark(self, details: Mapping[str, Any]) -> Mark | None:
+        """Return the mark that identifies the deployment's execution and options, or ``None`` if it
+        isn't ours."""
+        return read_mark(self.read_description(details))
 
     @functools.cached_property
-    def _prefix(self) -> str:
-        """The ARN of an old service does not name its cluster. That of a deployment does."""
+    def _arn_prefix(self) -> str:
+        """The part of a service deployment's ARN that precedes its ID.
+
+        The ARN of an old service does not name its cluster. That of a deployment does.
+        """
         account = str(self.service()["serviceArn"]).partition(":service/")[0]
-        return f"{account}:service-deployment/{self._which['cluster']}/{self._which['service']}"
+        cluster, service = self._service_arguments["cluster"], self._service_arguments["service"]
+        return f"{account}:service-deployment/{cluster}/{service}"
 
 
-def logged_details(evidence: Callable[[], Evidence]) -> LoggedDetails:
+def build_details_reader(evidence: Callable[[], Evidence]) -> LoggedDetails:
     """Build the function that reads a deployment's ``hookDetails`` from the hooks' log."""
 
-    def read(deployment: str) -> Mapping[str, Any]:
+    def read_details(deployment: str) -> Mapping[str, Any]:
+        """Return the first ``hookDetails`` in the deployment's evidence log, or an empty
+        mapping."""
         logged = (result.evidence.get(ASKED) for result in evidence().read(deployment))
         return next(filter(None, logged), {})
 
-    return read
+    return read_details
 
 
-def id_of(found: Mapping[str, Any]) -> str:
-    """The id of a deployment."""
-    return str(found["serviceDeploymentArn"]).rpartition("/")[2]
+def get_deployment_id(details: Mapping[str, Any]) -> str:
+    """Return the ID at the end of a service deployment's ARN."""
+    return str(details["serviceDeploymentArn"]).rpartition("/")[2]
 
 
 class ServiceRevisions:
@@ -132,88 +160,130 @@ class ServiceRevisions:
         self._listed = ListedDeployments(ecs, cluster, service)
 
     def __call__(self, service: Mapping[str, Any]) -> list[dict[str, Any]]:
-        """Describe the revisions of a service, as DescribeServices returns it, like task sets.
-        ``PRIMARY``: it serves. ``externalId``: the deployment that started it. One without
-        tasks is left over, ``DRAINING``. The first deployment of a service that was CodeDeploy's
-        replaces a task set, and AWS does not say in which of both lists that is."""
-        sets: list[dict[str, Any]] = list(service.get("taskSets") or ())
+        """Present the service's revisions as task sets, so that both engines can discover tasks
+        alike.
+
+        The serving revision is ``PRIMARY``, a leftover one is ``DRAINING``, and ``externalId`` is
+        the deployment that started it. After a migration from CodeDeploy, AWS doesn't document
+        whether the old tasks appear under ``deployments`` or ``taskSets``, so both are read.
+        """
+        task_sets: list[dict[str, Any]] = list(service.get("taskSets") or ())
         if is_of_codedeploy(service):
-            return sets
-        running = {str(one["id"]): one for one in (*(service.get("deployments") or ()), *sets)}
-        oldest = min((one["createdAt"] for one in running.values()), default=None)
-        longest = datetime.now(UTC) - _LISTED_FOR
-        since = {"createdAt": {"after": max(oldest - _BEFORE, longest)}} if oldest else {}
-        deployments = self._listed.briefs(**since)
+            return task_sets
+        running = {
+            str(entry["id"]): entry for entry in (*(service.get("deployments") or ()), *task_sets)
+        }
+        oldest = min((entry["createdAt"] for entry in running.values()), default=None)
+        earliest_allowed = datetime.now(UTC) - _HISTORY_LIMIT
+        since = (
+            {"createdAt": {"after": max(oldest - _CREATION_MARGIN, earliest_allowed)}}
+            if oldest
+            else {}
+        )
+        deployments = self._listed.list_summaries(**since)
         if deployments:
-            serving = self._serving(deployments[0]["serviceDeploymentArn"], running)
+            serving = self._find_serving_revision(deployments[0]["serviceDeploymentArn"], running)
         else:  # the last one is long ago
-            serving = next((name for name, one in running.items() if _is_primary(one)), "")
-        started = {started_by(one["targetServiceRevisionArn"]): one for one in deployments}
+            serving = next((name for name, entry in running.items() if _is_primary(entry)), "")
+        deployment_by_id = {
+            build_task_set_id(entry["targetServiceRevisionArn"]): entry for entry in deployments
+        }
         return [
-            _as_task_set(each, running.get(each, {}), started.get(each, {}), serving)
-            for each in dict.fromkeys(filter(None, [*running, *started, serving]))
+            _build_task_set(
+                task_set_id,
+                running.get(task_set_id, {}),
+                deployment_by_id.get(task_set_id, {}),
+                serving,
+            )
+            for task_set_id in dict.fromkeys(filter(None, [*running, *deployment_by_id, serving]))
         ]
 
-    def _serving(self, newest: str, running: Mapping[str, Mapping[str, Any]]) -> str:
-        """The serving revision: the previous one until all traffic has moved, and in a rollback. If
-        the deployment names none, it is the one whose tasks run beside."""
-        found = next(self._listed.described([newest]), None)
-        if found is None:
+    def _find_serving_revision(
+        self, newest_arn: str, running: Mapping[str, Mapping[str, Any]]
+    ) -> str:
+        """Return the task set ID of the revision that serves production traffic.
+
+        That's the newest deployment's target once it has all the traffic. Before then, and in a
+        rollback, it's the previous revision or, if ECS lists none, any other revision with running
+        tasks.
+        """
+        details = next(self._listed.describe_all([newest_arn]), None)
+        if details is None:
             return ""
-        target, sources = found["targetServiceRevision"], found.get("sourceServiceRevisions") or ()
-        own = started_by(target["arn"])
-        if _has_all_users(found, running.get(own, {})):
-            return own
-        back_to = started_by((found.get("rollback") or {}).get("serviceRevisionArn") or "")
-        if back_to in running:
-            return back_to
+        target, sources = (
+            details["targetServiceRevision"],
+            details.get("sourceServiceRevisions") or (),
+        )
+        target_id = build_task_set_id(target["arn"])
+        if _has_all_traffic(details, running.get(target_id, {})):
+            return target_id
+        rollback_id = build_task_set_id(
+            (details.get("rollback") or {}).get("serviceRevisionArn") or ""
+        )
+        if rollback_id in running:
+            return rollback_id
         if not sources:
-            beside = (name for name, one in running.items() if name != own and _runs(one))
-            return next(beside, own)
-        return started_by(max(sources, key=_share)["arn"])
+            others = (
+                name
+                for name, task_set in running.items()
+                if name != target_id and _has_running_tasks(task_set)
+            )
+            return next(others, target_id)
+        return build_task_set_id(max(sources, key=_rank_by_traffic)["arn"])
 
 
-def _has_all_users(found: Mapping[str, Any], target: Mapping[str, Any]) -> bool:
-    """Whether a deployment's new revision has all traffic. Its weight may be that from before a
-    rollback. One that failed may not have moved the users, so then the weight counts as long as the
-    tasks run."""
-    status = found["status"]
-    if status in _GOES_BACK or (status == "ROLLBACK_FAILED" and not _runs(target)):
+def _has_all_traffic(details: Mapping[str, Any], target: Mapping[str, Any]) -> bool:
+    """Return whether the deployment's new revision receives all production traffic.
+
+    In a rollback, the reported weight may be stale, so it's ignored. A failed rollback may not have
+    moved the traffic, so the weight then counts as long as the new tasks run.
+    """
+    status = details["status"]
+    if status in _ROLLBACK_STATUSES or (
+        status == "ROLLBACK_FAILED" and not _has_running_tasks(target)
+    ):
         return False
-    weight = found["targetServiceRevision"].get("requestedProductionTrafficWeight")
+    weight = details["targetServiceRevision"].get("requestedProductionTrafficWeight")
     return status == _SUCCESSFUL or float(weight or 0) >= 100
 
 
-def _share(source: Mapping[str, Any]) -> tuple[float, int]:
-    """A revision's share of the traffic. One without tasks may also be listed with all of it."""
+def _rank_by_traffic(source: Mapping[str, Any]) -> tuple[float, int]:
+    """Return a revision's sort key: its traffic weight, then its number of running tasks.
+
+    The task count breaks ties, because ECS may also list a revision without tasks at full weight.
+    """
     weight = float(source.get("requestedProductionTrafficWeight") or 0)
     return weight, int(source.get("runningTaskCount") or 0)
 
 
-def _runs(running: Mapping[str, Any]) -> bool:
-    return int(running.get("runningCount") or 0) > 0
+def _has_running_tasks(task_set: Mapping[str, Any]) -> bool:
+    """Return whether a task set or ECS deployment has any running tasks."""
+    return int(task_set.get("runningCount") or 0) > 0
 
 
-def _is_primary(running: Mapping[str, Any]) -> bool:
-    return running.get("status") == "PRIMARY"
+def _is_primary(task_set: Mapping[str, Any]) -> bool:
+    """Return whether ECS lists this task set or deployment as the service's primary one."""
+    return task_set.get("status") == "PRIMARY"
 
 
-def started_by(revision: str) -> str:
-    """What ECS writes into the tasks of a service revision (its ARN)."""
-    return f"ecs-svc/{revision.rpartition('/')[2]}"
+def build_task_set_id(revision_arn: str) -> str:
+    """Return the ``startedBy`` value of a service revision's tasks, which we use as its task set
+    ID."""
+    return f"ecs-svc/{revision_arn.rpartition('/')[2]}"
 
 
-def _as_task_set(
-    name: str, runs: Mapping[str, Any], deployment: Mapping[str, Any], serving: str
+def _build_task_set(
+    task_set_id: str, revision: Mapping[str, Any], deployment: Mapping[str, Any], serving_id: str
 ) -> dict[str, Any]:
-    wanted = int(runs.get("desiredCount") or runs.get("computedDesiredCount") or 0)
-    has = int(runs.get("runningCount") or 0)
-    steady = has == wanted and not runs.get("pendingCount")
+    """Describe a service revision in the format of an ECS task set."""
+    desired = int(revision.get("desiredCount") or revision.get("computedDesiredCount") or 0)
+    running = int(revision.get("runningCount") or 0)
+    steady = running == desired and not revision.get("pendingCount")
     return {
-        **{key: value for key, value in runs.items() if key != "status"},
-        "id": name,
-        "status": "PRIMARY" if name == serving else "ACTIVE" if wanted else "DRAINING",
-        "externalId": id_of(deployment) if deployment else "",
-        "createdAt": runs.get("createdAt") or deployment.get("createdAt"),
+        **{key: value for key, value in revision.items() if key != "status"},
+        "id": task_set_id,
+        "status": "PRIMARY" if task_set_id == serving_id else "ACTIVE" if desired else "DRAINING",
+        "externalId": get_deployment_id(deployment) if deployment else "",
+        "createdAt": revision.get("createdAt") or deployment.get("createdAt"),
         "stabilityStatus": "STEADY_STATE" if steady else "STABILIZING",
     }

@@ -24,7 +24,12 @@ from quorumshift.domain.deployment.marks import Mark, describe
 from quorumshift.domain.deployment.strategy import RECONCILE, parse_strategy, stage_of_hook
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.ecs.hook_call import AT, FOR
-from quorumshift.engines.ecs.listed import ACTIVE, ListedDeployments, LoggedDetails, id_of
+from quorumshift.engines.ecs.listed import (
+    ACTIVE,
+    ListedDeployments,
+    LoggedDetails,
+    get_deployment_id,
+)
 from quorumshift.ports.deployments import StartedDeployment
 from quorumshift.ports.system import Clock
 
@@ -107,15 +112,15 @@ class ServiceStarter:
         return StartedDeployment(self._own(begun, mark.execution, since), adopted=False)
 
     def _ids(self, since: str) -> set[str]:
-        return set(map(id_of, self._listed.briefs(createdAt={"after": since})))
+        return set(map(get_deployment_id, self._listed.list_summaries(createdAt={"after": since})))
 
     def _own(self, begun: list[str], execution: str, since: str) -> str:
         """Which of the deployments that have just begun is this execution's. ECS may not show a
         mark before the first hook was called; one that has begun alone needs none."""
         if not begun:
             raise Transient(_LISTED_LATE)
-        marked = self._listed.ours(createdAt={"after": since})
-        whose = {id_of(one): mark.execution for one, mark in marked}
+        marked = self._listed.list_ours(createdAt={"after": since})
+        whose = {get_deployment_id(one): mark.execution for one, mark in marked}
         alone = execution if len(begun) == 1 else None
         if mine := [one for one in begun if whose.get(one, alone) == execution]:
             return mine[0]
@@ -125,23 +130,23 @@ class ServiceStarter:
         )
 
     def _find(self, execution: str, since: str) -> str:
-        for one, mark in self._listed.ours(createdAt={"after": since}):
+        for one, mark in self._listed.list_ours(createdAt={"after": since}):
             if mark.execution == execution:
-                return id_of(one)
+                return get_deployment_id(one)
         return ""
 
     def _refuse_other(self) -> None:
-        running = self._listed.briefs(status=list(ACTIVE))
-        for one in self._listed.described([each["serviceDeploymentArn"] for each in running]):
-            whose = self._listed.purpose(one)
+        running = self._listed.list_summaries(status=list(ACTIVE))
+        for one in self._listed.describe_all([each["serviceDeploymentArn"] for each in running]):
+            whose = self._listed.read_description(one)
             if not whose and str(one.get("lifecycleStage") or "") in _BEFORE_FIRST_HOOK:
                 raise Transient(
-                    f"ECS deployment {id_of(one)} has just started, and quorumshift cannot tell "
-                    "who started it until the first hook runs"
+                    f"ECS deployment {get_deployment_id(one)} has just started, and quorumshift "
+                    "cannot tell who started it until the first hook runs"
                 )
             whose = whose or "not started by quorumshift"
             raise DeploymentActive(
-                f"deployment {id_of(one)} of {self._which['service']} is in progress "
+                f"deployment {get_deployment_id(one)} of {self._which['service']} is in progress "
                 f"({one['status']}: {whose}). Wait for it to finish or stop it, then try again"
             )
 

@@ -15,23 +15,29 @@ class ServiceRules:
     """Reads the ARNs of the listener rules from the service."""
 
     def __init__(self, ecs: Any, cluster: str, service: str, listener: str = "") -> None:
-        """``listener``: ARN of the production listener, which stands for its default rule until ECS
-        deploys a service that was CodeDeploy's."""
+        """``listener`` is the production listener's ARN, which replaces the rule's ARN while the
+        service still uses CodeDeploy."""
         self._listener = listener
         self._listed = ListedDeployments(ecs, cluster, service)
         self._name = service
 
     def production(self) -> str:
-        """The ARN of the production listener's rule. Raises ``MissingResource``."""
+        """Return the production rule's ARN, or the listener's while the service still uses
+        CodeDeploy.
+
+        Raises ``MissingResource``.
+        """
         if self._listener and is_of_codedeploy(self._listed.service()):
             return self._listener
-        return self._rule("productionListenerRule")
+        return self._find_rule("productionListenerRule")
 
     def test(self) -> str:
-        """The ARN of the test listener's rule. Raises ``MissingResource``."""
-        return self._rule("testListenerRule")
+        """Return the ARN of the test listener's rule. Raises ``MissingResource``."""
+        return self._find_rule("testListenerRule")
 
-    def _rule(self, key: str) -> str:
+    def _find_rule(self, key: str) -> str:
+        """Return the rule ARN under ``key`` in the service's load balancer settings, or raise
+        ``MissingResource``."""
         service = self._listed.service()
         if is_of_codedeploy(service):
             raise MissingResource(
@@ -51,12 +57,13 @@ class ServiceShifts:
         self._minutes = minutes
 
     def steps(self, config: str) -> tuple[TrafficStep, ...]:
-        """The steps of a strategy. Raises ``InvalidRequest`` if ECS has no such strategy."""
+        """Return a strategy's traffic steps. Raises ``InvalidRequest`` if ECS has no such
+        strategy."""
         try:
             return parse_strategy(config).steps
         except ValueError as error:
             raise InvalidRequest(f"deploymentConfig: {config!r} is not valid; {error}") from None
 
     def termination_minutes(self) -> int:
-        """How long blue stays after the traffic has moved."""
+        """Return how many minutes the blue tasks keep running after the traffic has shifted."""
         return self._minutes

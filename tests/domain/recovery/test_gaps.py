@@ -96,7 +96,7 @@ def test_a_gap_says_what_to_do_and_by_when() -> None:
         (STOPPED, 1, False),
         (replace(FOREIGN, revision=12), 1, False),
         (replace(FOREIGN, undoes="d-8"), 1, False),
-        (replace(FOREIGN, founds=True), 1, False),
+        (replace(FOREIGN, creates_service=True), 1, False),
     ],
 )
 def test_hooks_are_expected_of_a_foreign_deployment_that_has_tasks(

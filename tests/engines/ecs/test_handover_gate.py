@@ -161,7 +161,7 @@ def test_no_alarm_holds_a_deployment_that_the_poll_would_not_stop(
 def test_a_new_service_has_no_votes_to_move(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
-    service.rollout = replace(service.rollout, founds=True)
+    service.rollout = replace(service.rollout, creates_service=True)
     assert votes.answer(replace(LAST, waited=0)) == YES
     assert not handovers.started
 

@@ -90,7 +90,7 @@ def test_a_call_needs_nothing_but_its_stage() -> None:
 def test_what_an_earlier_answer_kept_is_kept_again(details: dict[str, float]) -> None:
     call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
     assert call is not None
-    assert call.again(30).document() == {
+    assert call.retry_after(30).document() == {
         "hookStatus": "IN_PROGRESS",
         "callBackDelay": 30,
         "hookDetails": details,

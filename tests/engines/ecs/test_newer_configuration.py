@@ -97,6 +97,6 @@ def test_weights_and_the_mark_are_read_with_an_sdk_that_knows_neither() -> None:
     }
     with serving(lambda *_: Reply(json.dumps({"serviceDeployments": [described]}).encode())) as url:
         listed = ListedDeployments(old_client(url), "c", "s")
-        (found,) = listed.described([DEPLOYMENT])
+        (found,) = listed.describe_all([DEPLOYMENT])
     assert found["targetServiceRevision"] == described["targetServiceRevision"]
-    assert listed.purpose(found) == "why"
+    assert listed.read_description(found) == "why"

@@ -27,7 +27,7 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.engines.ecs.deployments import ServiceAlarms, ServiceDeployments
 from quorumshift.engines.ecs.hook_call import FOR, HookCall
-from quorumshift.engines.ecs.listed import ListedDeployments, ServiceRevisions, id_of
+from quorumshift.engines.ecs.listed import ListedDeployments, ServiceRevisions, get_deployment_id
 from quorumshift.engines.ecs.starter import ServiceStarter
 from quorumshift.engines.ecs.traffic import ServiceRules
 
@@ -121,7 +121,9 @@ def test_a_deployment_from_start_to_end(guard: Callable[..., Ours]) -> None:
     assert found.progress is Progress.RUNNING
     assert found.traffic is not None
     assert (found.traffic.blue, found.traffic.green) == (0, 100)
-    assert not any((found.unstoppable, found.founds, found.irreversible, found.ignores_alarms))
+    assert not any(
+        (found.unstoppable, found.creates_service, found.irreversible, found.ignores_alarms)
+    )
     assert ours.colours(deployment) == [Colour.BLUE, Colour.GREEN]
     assert ours.tasks.roster(deployment).steady
     assert [task.task_definition for task in ours.tasks.running(deployment)] != [before]
@@ -148,7 +150,7 @@ def test_after_a_rollback_blue_serves_whatever_the_weights_say(
     deployment = ours.start(uuid.uuid4().hex)
     ours.end(deployment, Progress.FAILED)
     listed = ListedDeployments(*ours.which)
-    (found,) = listed.described([listed.arn(deployment)])
+    (found,) = listed.describe_all([listed.build_arn(deployment)])
     assert found["targetServiceRevision"]["requestedProductionTrafficWeight"] == 100 * (not resets)
     assert ours.colours(None) == ours.colours(deployment) == [Colour.BLUE]
     assert ours.tasks.live() == before
@@ -249,7 +251,9 @@ def test_who_is_overtaken_at_the_start_never_follows_the_other_deployment(
                 answer = getattr(ours.client, name)(**arguments)
                 if name == "update_service":
                     ours.client.update_service(**which, forceNewDeployment=True)
-                    theirs.append(id_of(ListedDeployments(*ours.which).briefs()[0]))
+                    theirs.append(
+                        get_deployment_id(ListedDeployments(*ours.which).list_summaries()[0])
+                    )
                 return answer
 
             return call
@@ -416,17 +420,17 @@ def test_while_old_tasks_run_no_deployment_founds_the_service(guard: Callable[..
 
     deployment = ours.start(uuid.uuid4().hex)
     seen = ServiceDeployments(Forgetful(), *ours.which[1:], ours.asked).describe(deployment)
-    assert not seen.founds
+    assert not seen.creates_service
 
 
 def test_a_service_with_a_short_arn_finds_its_deployments(service: Shifting) -> None:
     """The ARN of a service from before 2021 may not name its cluster."""
     ours, name = Ours(service), service.stage.name
-    newest = ListedDeployments(*ours.which).briefs()[0]
+    newest = ListedDeployments(*ours.which).list_summaries()[0]
     service.ecs.put_account_setting(name="serviceLongArnFormat", value="disabled")
     try:
         assert service.stage.described()["serviceArn"].endswith(f":service/{name}")
-        assert ours.deployments.describe(id_of(newest)).id == id_of(newest)
+        assert ours.deployments.describe(get_deployment_id(newest)).id == get_deployment_id(newest)
     finally:
         service.ecs.delete_account_setting(name="serviceLongArnFormat")
 

@@ -27,7 +27,7 @@ def told(stage: str, green: float) -> dict[str, Any]:
 @pytest.mark.parametrize(("green", "final"), [(10, False), (100, True)])
 def test_a_canary_bakes_twice_and_can_be_stopped_the_first_time(green: float, final: bool) -> None:
     """AWS does not say whether it also calls the pause between two steps BAKE_TIME."""
-    found = reading.deployment_of(told("BAKE_TIME", green), Mark("0", 2, irreversible=True))
+    found = reading.parse_deployment(told("BAKE_TIME", green), Mark("0", 2, irreversible=True))
     assert is_final(found, None) is final
     expected = StageStatus.RUNNING if green < 100 else StageStatus.DONE
     assert found.stage("AllowTraffic") is expected
@@ -43,7 +43,10 @@ def test_a_rollback_that_fails_says_why_it_failed_and_not_why_it_began() -> None
     why = "Service deployment rolled back by user."
     now = "No rollback candidate was found to run the rollback."
     found = undone("ROLLBACK_FAILED", why, now)
-    assert (reading.deployment_of(found, None).message, reading.rollback(found).message) == (
+    assert (
+        reading.parse_deployment(found, None).message,
+        reading.parse_rollback(found).message,
+    ) == (
         why,
         now,
     )
@@ -66,4 +69,4 @@ DENIED = "User: arn:role is not authorized to perform:"
 def test_who_ended_it_is_read_from_the_reason(why: str, by: EndedBy) -> None:
     """ECS calls its own shift of the traffic a lifecycle hook, and IAM calls a role a user."""
     found = undone("ROLLBACK_SUCCESSFUL", f"Service deployment rolled back {why}")
-    assert reading.deployment_of(found, None).ended_by is by
+    assert reading.parse_deployment(found, None).ended_by is by

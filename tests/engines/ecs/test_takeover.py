@@ -139,7 +139,7 @@ def test_the_first_deployment_gives_the_service_hooks_rules_and_controller(
 
     until(lambda: (moving.deployments.describe(deployment).traffic or NONE).green == 100)
     found = moving.deployments.describe(deployment)
-    assert not found.founds, "its hooks would say yes, and the voters would end"
+    assert not found.creates_service, "its hooks would say yes, and the voters would end"
     seen = moving.tasks.roster(deployment).tasks
     assert sorted(task.colour for task in seen) == [Colour.BLUE, Colour.GREEN]
     described = stage.described()
@@ -214,7 +214,11 @@ def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
         first = ours.start(new)
         until(lambda: ours.deployments.active() is None)
         found = ours.deployments.describe(first)
-        assert (found.progress, found.founds, ours.tasks.live()) == (Progress.FAILED, False, live)
+        assert (found.progress, found.creates_service, ours.tasks.live()) == (
+            Progress.FAILED,
+            False,
+            live,
+        )
 
         ours.say("AfterAllowTraffic", "SUCCEEDED")
         second = ours.start(new)

@@ -182,7 +182,7 @@ def test_votes_that_wait_for_metrics_are_not_said_to_move() -> None:
 def test_a_stop_that_was_refused_is_no_rollback() -> None:
     found = {"serviceDeploymentArn": "arn:/one", "status": "IN_PROGRESS"}
     refused = {
-        "observation": {"rollout": to_json(reading.deployment_of(found, None))},
+        "observation": {"rollout": to_json(reading.parse_deployment(found, None))},
         "stop": {"wasRunning": True, "progress": "running", "unstoppable": True},
         "rollback": {"reason": "blue is ending"},
     }
@@ -195,7 +195,7 @@ def test_a_rollback_that_ecs_began_is_told() -> None:
     """ECS tells no stages of a deployment that it rolls back."""
     found = {"serviceDeploymentArn": "arn:/one", "status": "ROLLBACK_IN_PROGRESS"}
     stopped = {
-        "observation": {"rollout": to_json(reading.deployment_of(found, None))},
+        "observation": {"rollout": to_json(reading.parse_deployment(found, None))},
         "stop": {"wasRunning": False, "progress": "failed"},
     }
     followed = {**stopped, "rollback": {"reason": "the votes are being handed back to blue"}}

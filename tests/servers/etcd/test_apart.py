@@ -33,7 +33,7 @@ from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.view import EtcdStatus
 from quorumshift.servers.statuses import NoStatus
-from quorumshift.usecases.handover import _via
+from quorumshift.usecases.handover import _list_members_to_contact
 
 pytestmark = pytest.mark.extended
 
@@ -158,7 +158,9 @@ def test_only_who_cannot_be_of_the_service_is_set_aside(told: Told) -> None:
     for node in seen.nodes:
         assert not (node.other_cluster and node.report)
     healthy = {node.address for node in health_of(seen, Policy()).healthy}
-    assert apart.isdisjoint({*healthy, *_via(seen, 0), *_via(seen, 1)})
+    assert apart.isdisjoint(
+        {*healthy, *_list_members_to_contact(seen, 0), *_list_members_to_contact(seen, 1)}
+    )
     for colour in (Colour.BLUE, Colour.GREEN):
         assert apart.isdisjoint(goal_for(seen, colour).voters)
     if possible and seen.membership is Membership.CONFIRMED:
