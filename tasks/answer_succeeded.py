@@ -19,9 +19,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     quorum. Otherwise it gets no result yet, and the handover continues. A pass cannot be withdrawn,
     so nothing slow may come between the observation and the result.
     """
-    handover_input, handover = HandoverInput.read(event), wiring().handover
+    handover_input = HandoverInput.read(event)
+    handover = wiring().handover
     check = handover.final_check(handover_input.deployment)
-    result, invocation = check.found, HookInvocation(handover_input.deployment, handover_input.hook)
+    result = check.found
+    invocation = HookInvocation(handover_input.deployment, handover_input.hook)
     if result.passed and handover_input.hook == RETURNED:  # ECS gets it when this execution ends
         unsent = replace(result, evidence={**result.evidence, UNSENT: True})
         record_result(invocation.deployment, unsent, evidence, retry_budget(None))

@@ -19,7 +19,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     state = DeployState.read(event)
-    previous, request = state.optional(Preemption, "room"), state.request
+    previous = state.optional(Preemption, "room")
+    request = state.request
     stop_record = make_room(state.execution.name, request.initiator, request.what())
     preemptor = Preemptor(app.monitor, app.deployments, state.allows_degraded)
     return dict(to_json(preemptor.poll(previous, state.timing.poll_seconds, stop_record)))

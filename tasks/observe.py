@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.cluster.state import COMPARE
+from quorumshift.domain.cluster.state import COMPARE, ClusterState
 from quorumshift.domain.data import to_json
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import needs_hooks
@@ -29,17 +29,23 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     state = app.handover.observe(handover_input.deployment or None)
     if handover_input.deployment and app.engine.hooks:
         state = inherit_override(state, handover_input.deployment, evidence())
-    if handover_input.goal is None:  # a command calls, perhaps of another release
-        from quorumshift.domain.request.request import KEYS
-
-        state = replace(state, release=StackRelease(VERSION, KEYS))
-    if (
-        handover_input.deployment and handover_input.goal is None and app.engine.hooks
-    ):  # status, doctor
-        deployment = app.deployments.brief(handover_input.deployment)
-        if needs_hooks(deployment, state.cluster) and not evidence().read(deployment.id):
-            state = replace(state, unguarded=deployment.id)
-    # For `verify`. To compare ZooKeeper's copies takes transactions, which no observer may send.
+    if handover_input.goal is None:  # the caller is the CLI, not a handover
+        state = _add_details_for_cli(state, handover_input.deployment)
+    # For `verify`. Comparing ZooKeeper's data sends transactions, which observe-only mode forbids.
     if event.get(COMPARE) and not app.settings.observe_only:
         state = replace(state, copies=app.observer.compare(state.cluster))
     return dict(to_json(state))
+
+
+def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterState:
+    """Add the stack's release, which may differ from the CLI's, and flag the deployment if it's
+    running without our lifecycle hooks."""
+    from quorumshift.domain.request.request import KEYS
+
+    app = wiring()
+    state = replace(state, release=StackRelease(VERSION, KEYS))
+    if deployment_id and app.engine.hooks:
+        deployment = app.deployments.brief(deployment_id)
+        if needs_hooks(deployment, state.cluster) and not evidence().read(deployment.id):
+            return replace(state, unguarded=deployment.id)
+    return state

@@ -19,7 +19,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     state = DeployState.read(event)
-    intervals, previous = PollIntervals.of(state), state.optional(RollbackStatus, "rollback")
+    intervals = PollIntervals.of(state)
+    previous = state.optional(RollbackStatus, "rollback")
     if previous is None:  # no wait precedes the first poll
         intervals = replace(intervals, saved=intervals.poll_seconds)
     missed = state.missed_of_rollback.count

@@ -20,8 +20,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     state = DeployState.read(event)
     last_poll = state.optional(DeploymentObservation, "observation")
     was_running, deployment = wiring().monitor.stop(state.deployment.id, last_poll)
-    refused = {"unstoppable": True} if deployment.unstoppable else {}
-    result = {"wasRunning": was_running, "progress": deployment.progress.value, **refused}
+    result = {"wasRunning": was_running, "progress": deployment.progress.value}
+    if deployment.unstoppable:
+        result["unstoppable"] = True
     if confirm_no_rollback(deployment, wiring().deployments, wiring().clock):
         result["noRollback"] = True
     return result

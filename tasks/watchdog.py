@@ -29,7 +29,8 @@ def _fail_crashed_hook(record: dict[str, Any]) -> dict[str, Any]:
     """Report a hook as failed, using Lambda's record of its crash, so that CodeDeploy stops
     waiting."""
     invocation = HookInvocation.read(record.get("requestPayload"))
-    request, response = record["requestContext"], record.get("responsePayload") or {}
+    request = record["requestContext"]
+    response = record.get("responsePayload") or {}
     result = build_crash_result(
         function=request["functionArn"].removesuffix(":$LATEST").rpartition(":")[2],
         error=response.get("errorType") or request.get("condition") or "Unknown",

@@ -192,6 +192,9 @@ class TaskDefinitions(Protocol):
     def image(self, task_definition: str) -> str:
         """The image of the service's container in this revision."""
 
+    def with_contents(self, base: str, wanted: dict[str, Any]) -> str:
+        """Find or register a revision with these contents and ``base``'s tags. Return its ARN."""
+
     def with_image(self, image: str, base: str = "") -> tuple[str, bool]:
         """ARN of a revision like ``base``, by default the live one, but with ``image``, and whether
         it is new."""

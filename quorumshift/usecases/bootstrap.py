@@ -120,12 +120,14 @@ class Bootstrapper:
         A step either stores a new record or sends the stored one to tasks. Returns the last step
         and the record's version.
         """
-        deadline, pause = self.clock.now() + _POLL_SECONDS, PAUSE
+        deadline = self.clock.now() + _POLL_SECONDS
+        pause = PAUSE
         while True:
             cluster = self.observer.observe(None)
             step = decide(record, cluster, self._read_statuses(cluster))
             if step.write is not None:
-                record, pause = self._store_record(step.write), PAUSE
+                record = self._store_record(step.write)
+                pause = PAUSE
                 continue
             if record is not None and step.send_to:
                 refusals = self.tasks.send(record, step.send_to)
@@ -158,7 +160,8 @@ class Bootstrapper:
 
     def _send_alert(self, step: BootstrapStep, version: int) -> None:
         """Send the step's alert at most once a day. If sending fails, a later run tries again."""
-        now, cause = self.clock.now(), f"bootstrap-{version}-{step.alert.replace(' ', '-')}"
+        now = self.clock.now()
+        cause = f"bootstrap-{version}-{step.alert.replace(' ', '-')}"
         daily_key = f"{cause}-{now // SAME_PROBLEM_SECONDS:.0f}"
         if not self.sent.was_sent(daily_key) and self.sent.claim(
             f"{daily_key}-{now // _SENDING_SECONDS:.0f}"

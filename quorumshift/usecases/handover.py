@@ -9,7 +9,7 @@ from typing import cast
 
 from quorumshift.domain.cluster.copies import Agreement, kept_by_alarm
 from quorumshift.domain.cluster.health import Decision, health_of, termination_guard
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import to_json
@@ -39,6 +39,7 @@ STARTS_SECONDS = 2.0
 one."""
 _MAY_BE_EARLY = (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
 """The steps that Raft may refuse only because they come too early."""
+_GIVES_UP_VOTE_OR_LOCK = (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
 _WHY_STOPPED = "quorumshift: it leads a Raft that cannot move leadership, and has to leave"
 """What ECS shows as the reason."""
 FRESH_SECONDS = 1.0
@@ -59,8 +60,11 @@ class FinalCheck:
 
 
 def inherit_override(state: ClusterState, deployment: str, evidence: Evidence) -> ClusterState:
-    """Apply the ``allowDegraded`` of an execution that is waiting for this deployment's rollback.
-    The log is read only if the override could matter, so its outage delays no other rollback."""
+    """Return ``state`` with ``allows_degraded`` set if a replacing execution has asked, in the
+    evidence log, for this deployment's rollback not to wait for missing old nodes.
+
+    The log is read only if that could matter, so its outage delays no other rollback.
+    """
     if state.allows_degraded or not (state.stopped and lacks_old_nodes(state.cluster)):
         return state
     try:
@@ -71,7 +75,8 @@ def inherit_override(state: ClusterState, deployment: str, evidence: Evidence) -
 
 
 class Handover:
-    """The handover of one service. ``stop_task``: see ``ports.ServiceSize.stop``."""
+    """Observes and changes one service's Raft membership. For ``stop_task``, see
+    ``ports.ServiceSize.stop``."""
 
     def __init__(
         self,
@@ -205,7 +210,8 @@ class Handover:
         The next observation decides whether the learner may vote. The leader is queried too,
         because a learner can't authenticate us.
         """
-        addresses, deadline = [*leader, address], self._clock.now() + STARTS_SECONDS
+        addresses = [*leader, address]
+        deadline = self._clock.now() + STARTS_SECONDS
         while address not in self._raft.observe(addresses).reports and self._clock.now() < deadline:
             self._clock.sleep(TRY_EVERY_SECONDS)
 
@@ -254,11 +260,7 @@ class Handover:
         This checks only steps that could cost the quorum without those voters: removing, unlocking
         or stopping a node, or adding a voter that hasn't started yet.
         """
-        reduces_margin = admits_voter or step.kind in (
-            StepKind.REMOVE,
-            StepKind.RELEASE,
-            StepKind.END,
-        )
+        reduces_margin = admits_voter or step.kind in _GIVES_UP_VOTE_OR_LOCK
         target = cluster.node(step.address) if reduces_margin else None
         if target is None or (step.kind is StepKind.REMOVE and target.report is None):
             return []
@@ -331,16 +333,13 @@ def _list_members_to_contact(cluster: ClusterObservation, earlier_attempts: int)
     members = [
         node for node in cluster.nodes if node.report and node.role is not RaftRole.NON_MEMBER
     ]
-    addresses = [
-        node.address
-        for node in sorted(
-            members,
-            key=lambda node: (
-                not (node.report and node.report.leader == node.raft_id),
-                -(node.report.term if node.report else 0),
-                node.address,
-            ),
-        )
-    ]
+    addresses = [node.address for node in sorted(members, key=_rank_leader_first)]
     first = earlier_attempts % len(addresses) if addresses else 0
     return addresses[first:] + addresses[:first]
+
+
+def _rank_leader_first(node: Node) -> tuple[bool, int, str]:
+    """Return a sort key that puts nodes that claim to lead first, then those with higher terms."""
+    claims_to_lead = node.report and node.report.leader == node.raft_id
+    term = node.report.term if node.report else 0
+    return not claims_to_lead, -term, node.address

@@ -26,7 +26,7 @@ from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
 from quorumshift.usecases.own_checks import OwnChecks
 from quorumshift.usecases.vote_locks import VoteLocks
 
-_REQUESTS_A_TASK = 3
+_REQUESTS_PER_TASK = 3
 """How many requests go through the test listener for each green task."""
 _MOST_REQUESTS = 30
 """The most requests for all tasks together."""
@@ -149,12 +149,19 @@ class HookChecks:
         if direct_failure and any(not self._probe_tasks_directly([address]) for address in blue):
             reason = f"the blue tasks respond, but the green tasks do not: {direct_failure}"
             return HookResult(name, False, reason, evidence)
-        # The API shows new weights before the listener follows them, and a reply does not say who
-        # sent it. That is harmless only if green has itself answered all that is asked.
+        # The API shows new weights before the listener applies them, so blue might still reply.
+        # Wait for the listener, unless green has already passed every test directly.
         if direct_failure or not self.addresses.port or self.trial.requests or self.own:
             self.clock.sleep(self.addresses.listener_seconds)
+        return self._send_test_requests(name, len(green), evidence)
+
+    def _send_test_requests(
+        self, name: str, green_count: int, evidence: dict[str, Any]
+    ) -> HookResult:
+        """Send HTTP and WebSocket requests through the test listener, and fail the hook if any
+        fails. Otherwise, run the load test, if one is configured."""
         url = self.addresses.test_url.rstrip("/")
-        count = min(_MOST_REQUESTS, _REQUESTS_A_TASK * len(green))
+        count = min(_MOST_REQUESTS, _REQUESTS_PER_TASK * green_count)
         path, websocket_path = self.addresses.trial_path, self.addresses.websocket_path
         replies = [self.probe.get(url + path) for _ in range(count)] if path else []
         if websocket_path:
@@ -171,7 +178,7 @@ class HookChecks:
             )
         summary = f"{count} requests" if path else f"{count} WebSocket connections"
         suffix = " and a WebSocket connection" if path and websocket_path else ""
-        success_message = f"{len(green)} green tasks responded to {summary}{suffix}."
+        success_message = f"{green_count} green tasks responded to {summary}{suffix}."
         if not self.trial.requests:
             return HookResult(name, True, success_message, evidence)
         return self._run_load_test(HookResult(name, True, success_message, evidence), url + path)

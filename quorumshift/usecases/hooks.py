@@ -96,8 +96,9 @@ def send_result(
             "again"
         )
     if invocation.execution:
-        invocation_id, deployment = invocation.execution, invocation.deployment
-        retries.call(lambda: answers.answer(deployment, invocation_id, result.passed))
+        retries.call(
+            lambda: answers.answer(invocation.deployment, invocation.execution, result.passed)
+        )
 
 
 def record_result(

@@ -70,8 +70,11 @@ def build_redeploy_request(plan: DuePlan) -> dict[str, object]:
 
 @dataclass(frozen=True, slots=True)
 class Maintainer:
-    """``name``: of the cluster, for messages. ``plans``: what ``status`` shows. ``deploys``: the
-    executions of ``deploy``. ``configured``: returns the circumstances that the keys decide."""
+    """Replaces nodes before AWS stops them.
+
+    ``name`` identifies the cluster in messages, ``plans`` stores what ``status`` shows, ``deploys``
+    starts and lists deploy executions, and ``configured`` returns the relevant configuration.
+    """
 
     name: Sender
     home: Home
@@ -135,7 +138,8 @@ class Maintainer:
         notices = list(
             takewhile(lambda notice: notice.at > since, self.notices.newest_first(since))
         )
-        placements, circumstances = self.tasks.placements(), self.configured()
+        placements = self.tasks.placements()
+        circumstances = self.configured()
         if not (draft := plan_due(facts, placements, notices, circumstances)).nodes:
             return draft, LastExecution()
         last_execution = self.deploys.last()

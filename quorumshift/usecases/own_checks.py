@@ -225,7 +225,8 @@ def _combine_answers(analysis: Analysis, answers: dict[str, Answer]) -> Analysis
         if analysis.found and given_at(analysis.found, percent):
             return analysis
         if pending := [name for name, answer in answers.items() if answer.ok is None]:
-            message = f"waiting for metric data with {percent:g}% of traffic on green: {', '.join(pending)}"
+            names = ", ".join(pending)
+            message = f"waiting for metric data with {percent:g}% of traffic on green: {names}"
             return replace(analysis, waits=message)
     result = judged(HookResult(METRICS, True, ""), failed or answers, percent)
     return replace(analysis, found=result, waits="")

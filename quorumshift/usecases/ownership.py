@@ -17,6 +17,7 @@ from quorumshift.domain.deployment.ownership import (
     Owner,
     Work,
     execution_name,
+    require_no_deployment,
     require_ownership,
     take_ownership,
 )
@@ -53,8 +54,11 @@ class Ownership:
     wait_seconds: int
 
     def claim(self, state: DeployState) -> Claim:
-        """Make the execution the owner, or check that it still is, and report what it must wait
-        for. Raises ``DeploymentActive``, ``StoppedForAnother`` and ``Transient``."""
+        """Make this execution the only one that may deploy the service, or check that it still is.
+
+        The result names any other execution whose pre-deploy steps it must wait for. Raises
+        ``DeploymentActive``, ``StoppedForAnother`` and ``Transient``.
+        """
         execution = state.execution.id
         with _optional_for_rollback(state):
             if state.claim.owns:
@@ -164,11 +168,8 @@ class Ownership:
         execution, request = state.execution, state.request
         if owner.execution == execution.id:
             return owner
-        if request.when_busy != REPLACE and (other := self.deployments.active()):
-            raise DeploymentActive(
-                f"deployment {other} is in progress; wait for it to finish or stop it, then deploy "
-                "again"
-            )
+        if request.when_busy != REPLACE:
+            require_no_deployment(self.deployments.active())
         may_be_preparing = bool(owner.execution) and not owner.has_deployment
         return take_ownership(
             owner,

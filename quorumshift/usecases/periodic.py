@@ -117,21 +117,25 @@ class PeriodicReconciler:
         no_cluster_reason = self.bootstrapper and (
             bootstrap_problem or self.bootstrapper.report_loss(facts.cluster)
         )
+        self._send_alerts(result, facts, has_no_cluster=bool(no_cluster_reason))
+        if no_cluster_reason:
+            return replace(result, failed=(*result.failed, f"bootstrap: {no_cluster_reason}"))
+        return self._run_maintenance(result, facts)
+
+    def _send_alerts(
+        self, result: PeriodicResult, facts: PeriodicObservation, *, has_no_cluster: bool
+    ) -> None:
+        """Alert the operator to each problem in ``result`` that isn't reported elsewhere."""
         # The bootstrap reports a cluster without members, and a handover a lost quorum.
-        reported_elsewhere = (
-            (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if no_cluster_reason else (QUORUM_LOST,)
-        )
+        reported_elsewhere = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if has_no_cluster else (QUORUM_LOST,)
         gaps = (gap for gap in result.gaps if gap.code not in (*reported_elsewhere, MISROUTED))
         self.alerter.report_gaps(gaps, self.clock.now())
-        is_handled = no_cluster_reason or facts.moving or PeriodicAction.RECONCILE in result.actions
+        is_handled = has_no_cluster or facts.moving or PeriodicAction.RECONCILE in result.actions
         if not is_handled and any(gap.code == QUORUM_LOST for gap in result.gaps):
             self.alerter.report_unreconciled(facts.cluster, "")
         for gap in result.gaps:
             if gap.code == MISROUTED:
                 self.alerter.report_misrouting(gap, facts.cluster)
-        if no_cluster_reason:
-            return replace(result, failed=(*result.failed, f"bootstrap: {no_cluster_reason}"))
-        return self._run_maintenance(result, facts)
 
     def _run_maintenance(
         self, result: PeriodicResult, facts: PeriodicObservation
@@ -163,7 +167,13 @@ class PeriodicReconciler:
             cluster = self.observer.observe(None)
             return self._add_external_deployment(
                 PeriodicObservation(
-                    cluster, None, False, other, False, handover_running, suspended_for=suspended
+                    cluster,
+                    ours=None,
+                    undoing=False,
+                    other=other,
+                    followed=False,
+                    moving=handover_running,
+                    suspended_for=suspended,
                 )
             )
         details = self.deployments.describe(latest.id)

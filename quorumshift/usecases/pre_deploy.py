@@ -8,10 +8,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.config.checks import PRE_DEPLOY, OwnCheck
-from quorumshift.domain.deployment.ownership import LAMBDA_LIMIT_SECONDS
+from quorumshift.domain.deployment.ownership import LAMBDA_LIMIT_SECONDS, require_no_deployment
 from quorumshift.domain.deployment.poll import ALARM_OVERRIDE
 from quorumshift.domain.errors import (
-    DeploymentActive,
     DeploymentRefused,
     PreDeployFailed,
     without_retry_hint,
@@ -87,11 +86,7 @@ class PreDeploySteps:
         This avoids running a migration for a deployment that would be rejected or rolled back at
         once.
         """
-        if other := self.deployments.active():
-            raise DeploymentActive(
-                f"deployment {other} is in progress; wait for it to finish or stop it, then deploy "
-                "again"
-            )
+        require_no_deployment(self.deployments.active())
         self.preflight.wait_for_handovers(
             state.execution.id, state.execution.start_time, supersedes=state.supersedes_handover
         )

@@ -168,10 +168,8 @@ class Snapshots:
             voter = next((node for node in cluster.voters if node.address == address), None)
             problem = f"{address} is not a voter in the Raft cluster"
         else:
-            voter, problem = (
-                health_of(cluster, self.policy).leader,
-                "the Raft cluster has no leader",
-            )
+            voter = health_of(cluster, self.policy).leader
+            problem = "the Raft cluster has no leader"
         if voter is None:
             raise Transient(f"no snapshot was saved, because {problem}")
         return self.store.save(name, self.source.snapshot(voter.address, seconds))

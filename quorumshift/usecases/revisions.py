@@ -1,7 +1,7 @@
 """Decides which revision and which image a request means.
 
 The preview and the state ``RegisterTaskDefinition`` both ask here, so what is shown is what is
-deployed. Nothing is changed.
+deployed. Only :func:`register_revision` changes anything.
 """
 
 from __future__ import annotations
@@ -168,9 +168,13 @@ class Revisions:
 
     def warn_of_mutable_tags(self, contents: Mapping[str, Any]) -> list[str]:
         """Return a warning if any container in this task definition uses a mutable image tag."""
-        images = {str(one.get("image") or "") for one in contents["containerDefinitions"]}
+        images = {
+            str(container.get("image") or "") for container in contents["containerDefinitions"]
+        }
         images.discard(PENDING_IMAGE)
-        mutable = sorted(one for one in images if not digest_of(one) and self.images.can_move(one))
+        mutable = sorted(
+            image for image in images if not digest_of(image) and self.images.can_move(image)
+        )
         warning = (
             f"mutable image tag: {comma_list(mutable)}. Tasks that start later could run a "
             "different image. Use a digest, or enable tag immutability on the repository"
@@ -203,7 +207,8 @@ class Revisions:
 
         if ran_image(revision_number(choice.live), choice.serves):
             return choice
-        family, irreversible = _shorten_arn(choice.live).rpartition(":")[0], None
+        family = _shorten_arn(choice.live).rpartition(":")[0]
+        irreversible = None
         for deployment in history:
             if deployment.irreversible:
                 irreversible = deployment.revision
@@ -227,7 +232,12 @@ class Revisions:
     def choose_base(
         self, request: Request, stack: StackSettings, *, has_image: bool
     ) -> tuple[str, bool]:
-        """Return the revision to deploy, and whether to take only its settings, not its image."""
+        """Return the ARN of the revision to start from, and whether to combine its settings with
+        the serving image instead of its own.
+
+        That applies to maintenance and to settings from a stack update, whose revision usually
+        names an outdated image.
+        """
         if request.apply_settings:
             revision = stack.find_latest()
             if revision is None:
@@ -344,7 +354,8 @@ class Revisions:
                 f"{unknown}, so this deployment uses the image that {choice.image} currently "
                 "points to"
             )
-            return replace(choice, warnings=(warning,) * self.images.can_move(choice.image))
+            is_mutable = self.images.can_move(choice.image)
+            return replace(choice, warnings=(warning,) if is_mutable else ())
         same = f"{choice.image} points to the image that is already running, and {unknown}"
         fix = "To roll back to an older image, run `quorumshift deploy --image DIGEST`"
         if changes(*(self.definitions.contents(arn, "-") for arn in (choice.live, choice.base))):
@@ -352,6 +363,31 @@ class Revisions:
         return replace(
             choice, refusals=(f"{same}, so this deployment would change nothing. {fix}",)
         )
+
+
+def register_revision(
+    revisions: Revisions, request: Request, built_image: str | None
+) -> dict[str, Any]:
+    """Choose the revision to deploy, register a copy if one is needed, and describe the change.
+
+    Raises ``InvalidRequest`` if the revision must not be deployed.
+    """
+    choice = revisions.choose(request, built_image)
+    if choice.refusals:
+        raise InvalidRequest(choice.refusals[0])
+    warnings = [*choice.warnings]
+    if request.has_image and not (request.task_definition or request.apply_settings):
+        warnings += revisions.warn_of_newer_revision(choice.live)
+    arn, is_new = choice.base, False
+    if choice.copy and choice.sharing:
+        contents = revisions.render(choice, choice.image)
+        arn = revisions.definitions.with_contents(choice.base, contents)
+        is_new = True
+    elif choice.copy:
+        arn, is_new = revisions.definitions.with_image(choice.image, choice.base)
+    change = {"from": choice.live, "to": arn, "image": choice.image, "registered": is_new}
+    optional = {"serves": choice.serves, "moved": choice.moved, "warnings": warnings}
+    return change | {key: value for key, value in optional.items() if value}
 
 
 def _shorten_arn(arn: str) -> str:

@@ -32,8 +32,9 @@ class StackSettings:
     @cached_property
     def served(self) -> set[int]:
         """The numbers of the revisions that are known to have served."""
-        pairs = ((one.revision, one.over) for one in self.definitions.history())
-        return {revision_number(self.live), *(one for pair in pairs for one in pair if one)}
+        history = self.definitions.history()
+        numbers = [number for deployed in history for number in (deployed.revision, deployed.over)]
+        return {revision_number(self.live), *filter(None, numbers)}
 
     def find_latest(self, limit: int | None = None) -> TaggedRevision | None:
         """Return the stack's latest revision, searching at most ``limit`` revisions."""

@@ -22,7 +22,7 @@ from quorumshift.domain.errors import InvalidRequest, Transient, without_retry_h
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.domain.messages.failure import STEPS_CONTINUE
-from quorumshift.domain.messages.notice import Notification, cleaned_up, resumed
+from quorumshift.domain.messages.notice import cleaned_up, resumed
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
@@ -100,7 +100,7 @@ class Watchdog:
         )
         decision = HandoverResumer(self.deployments, self.handovers).try_to_resume(handover, hook)
         if decision is Recovery.RESUME:
-            self._publish(resumed(self.settings.service, hook.deployment, ended.arn))
+            self.notifier.notify(resumed(self.settings.service, hook.deployment, ended.arn))
         if decision is not Recovery.ANSWER:
             return {"answered": None, "fate": decision.value}
         reason = f"the handover execution was interrupted ({ended.status})"
@@ -130,7 +130,7 @@ class Watchdog:
             self.handovers.hand_back(deployment)  # which also releases the locks
         status_text = meter.complete(result)
         if ended.status == _FAILED:  # its last state has already reported the cause
-            self._publish(cleaned_up(self.settings.service, ended.arn, status_text))
+            self.notifier.notify(cleaned_up(self.settings.service, ended.arn, status_text))
             return {"touched": result.touched, "cause": status_text}
         cause = f"the execution {_ENDED[ended.status]} before it could clean up"
         state = DeployState(
@@ -165,6 +165,3 @@ class Watchdog:
             }
         except (ValueError, InvalidRequest):
             return {}
-
-    def _publish(self, notification: Notification) -> None:
-        self.notifier.notify(notification)

@@ -70,7 +70,8 @@ class PollIntervals:
         waits = 1 + missed - previous.missed
         saved = self.saved if previous.early < MOST_EARLY else 0
         waited = previous.waited + self.poll_seconds * waits - saved
-        return replace(previous, waited=waited, missed=missed, early=previous.early + bool(saved))
+        early_polls = previous.early + 1 if saved else previous.early
+        return replace(previous, waited=waited, missed=missed, early=early_polls)
 
 
 @dataclass(frozen=True, slots=True)

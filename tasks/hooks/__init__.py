@@ -53,7 +53,8 @@ def build_hook_handler(
 
         def run_and_report(invocation: HookInvocation) -> dict[str, Any]:
             """Run the check with retries, then record and report its result."""
-            answers, retries = hook_answers(), retry_budget(context)
+            answers = hook_answers()
+            retries = retry_budget(context)
             return run_hook(
                 stage, invocation, answers, evidence, lambda _: run_check(invocation), retries
             )

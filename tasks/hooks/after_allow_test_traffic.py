@@ -5,13 +5,19 @@ A deployment that needs an approval waits here, until the operator approves or r
 
 from __future__ import annotations
 
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler
 
-handler = build_hook_handler(
-    "AfterAllowTestTraffic",
-    lambda app, invocation: app.approval_gate.before_traffic(
-        app.deployments.describe(invocation.deployment),
-        invocation.execution,
-        app.checks.after_allow_test_traffic,
-    ),
-)
+
+def _test_green_and_request_approval(app: Wiring, invocation: HookInvocation) -> HookResult | None:
+    """Send test requests to green. Returns ``None`` while a required approval is pending."""
+    gate = app.approval_gate
+    deployment = app.deployments.describe(invocation.deployment)
+    return gate.before_traffic(
+        deployment, invocation.execution, app.checks.after_allow_test_traffic
+    )
+
+
+handler = build_hook_handler("AfterAllowTestTraffic", _test_green_and_request_approval)

@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler
 
-handler = build_hook_handler(
-    "AfterInstall", lambda app, invocation: app.checks.after_install(invocation.deployment)
-)
+
+def _check_green_tasks(app: Wiring, invocation: HookInvocation) -> HookResult:
+    """Check that every green task is running and healthy, and that none is a voter yet."""
+    return app.checks.after_install(invocation.deployment)
+
+
+handler = build_hook_handler("AfterInstall", _check_green_tasks)

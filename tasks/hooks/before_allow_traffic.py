@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler
 
-handler = build_hook_handler(
-    "BeforeAllowTraffic",
-    lambda app, invocation: app.checks.allow_degraded(
-        invocation.allows_degraded
-    ).before_allow_traffic(invocation.deployment),
-)
+
+def _check_cluster_and_images(app: Wiring, invocation: HookInvocation) -> HookResult:
+    """Check that the cluster is still healthy, and that green runs the requested image."""
+    checks = app.checks.allow_degraded(invocation.allows_degraded)
+    return checks.before_allow_traffic(invocation.deployment)
+
+
+handler = build_hook_handler("BeforeAllowTraffic", _check_cluster_and_images)

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler
 
-handler = build_hook_handler(
-    "BeforeInstall",
-    lambda app, invocation: app.checks.allow_degraded(invocation.allows_degraded).before_install(
-        invocation.deployment
-    ),
-)
+
+def _check_and_lock_cluster(app: Wiring, invocation: HookInvocation) -> HookResult:
+    """Check that the cluster is healthy and stable, then lock a quorum of its voters."""
+    checks = app.checks.allow_degraded(invocation.allows_degraded)
+    return checks.before_install(invocation.deployment)
+
+
+handler = build_hook_handler("BeforeInstall", _check_and_lock_cluster)

@@ -49,7 +49,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     except Transient:
         if HandoverInput.read(event).goal or event.get(COMPARE):
             raise
-        # `status` must show the nodes without the table, and says itself that it lacks that.
+        # `status` must show the nodes even if DynamoDB is down. It reports that outage itself.
         identity = Identity()
         observation = app.observer.of_roster(fleet.roster(None))
         state = ClusterState(observation, stopped=False, release=StackRelease(VERSION, KEYS))

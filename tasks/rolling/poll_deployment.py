@@ -26,5 +26,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     )
     poll = advance_deployment(state, previous or first)
     print(as_json(poll_metrics(wiring().settings.store, poll, previous), indent=None))
-    again = {"triesSnapshot": True} if snapshots.is_due(poll, state.saved) else {}
-    return {**pack_poll(poll, event, "observation"), **again}
+    result = dict(pack_poll(poll, event, "observation"))
+    if snapshots.is_due(poll, state.saved):
+        result["triesSnapshot"] = True
+    return result

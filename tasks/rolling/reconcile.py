@@ -27,7 +27,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         if event.get(FIRST):
             deployments().store.begin()
         return {"started": "", "reason": f"state {deployments().store.load(migrates=True).serial}"}
-    retry_budget(context).call(lambda: app.maintainer.remember(event))  # no notice comes again
+    retry_budget(context).call(lambda: app.maintainer.remember(event))  # AWS sends it only once
     budget = RetryBudget(app.clock, app.clock.now() + _RETRY_SECONDS)
     maintains = may_make_a_node_due(event)
     result = budget.call(lambda: reconcile(is_scheduled=False, maintains=maintains))

@@ -29,7 +29,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     data = request.complete(validate({**event, "input": request.given}, context))
     if "allowDegraded" in data["request"]:
         raise InvalidRequest(f"allowDegraded: {wiring().engine.refusals['--allow-degraded']}")
-    if "source" in data["request"]:  # without a project there is no function to say so
+    if "source" in data["request"]:  # without a build project, no StartBuild exists to reject it
         wiring().builds.require_project()
     if data.get(FOLLOW):
         services = deployments().fleet.survey()

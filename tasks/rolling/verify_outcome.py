@@ -39,7 +39,7 @@ def measure_outcome(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState,
     app = wiring()
     state = DeployState.read(event)
     checks = state.observation.checks or ()
-    with contextlib.suppress(Transient):  # the polls have seen nearly all
+    with contextlib.suppress(Transient):  # the polls have already collected most results
         checks = answers_that_count((*app.evidence().read(state.deployment.id), *checks))
     health = app.observer.judge_once(None)
     healthy = derive_facts(health.observation, app.dialect, app.policy).health.healthy

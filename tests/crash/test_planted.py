@@ -23,11 +23,11 @@ import quorumshift.domain.recovery.rollback
 import quorumshift.engines.codedeploy.groups
 import quorumshift.usecases.handover
 import quorumshift.usecases.hooks
+import quorumshift.usecases.validating
 import quorumshift.usecases.watchdog
 import quorumshift.usecases.watching
 import tasks.hooks
 import tasks.notify_rolling_back
-import tasks.validate_request
 import tests.crash.calls
 import tests.crash.world
 from quorumshift.adapters.aws.alarms import AlarmConfiguration
@@ -263,7 +263,7 @@ def skipping_is_asked_for_once(patch: Patch) -> None:
 
 def the_pace_forgets_the_history(patch: Patch) -> None:
     """12: looks every second, for as long as it takes."""
-    patch.setattr(tasks.validate_request, "pace", lambda asked, loops: 1)
+    patch.setattr(quorumshift.usecases.validating, "pace", lambda asked, loops: 1)
 
 
 def alarms_that_are_off_ring(patch: Patch) -> None:

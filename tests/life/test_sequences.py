@@ -34,7 +34,7 @@ def test_the_seeds_cover_every_operation():
             id="new settings bring back the first image",
         ),
         pytest.param(
-            "quorumshift.usecases.revisions.changed_settings",
+            "quorumshift.usecases.revisions.list_changed_settings",
             lambda *_: [],
             sequences.apply_settings,
             r"serving \[\('v2', 'initial",

@@ -51,7 +51,9 @@ class Account:
 
 def look(account: Any, seen: DeploymentObservation = SEEN) -> DeploymentObservation:
     groups = ("targetgroup/one/1", "targetgroup/two/2")
-    return MetricAnalyzer(CHECKS, "app/lb/1", groups, account, account, account, account).look(seen)
+    return MetricAnalyzer(CHECKS, "app/lb/1", groups, account, account, account, account).analyze(
+        seen
+    )
 
 
 def test_the_last_yes_names_every_check_and_ends_the_waiting() -> None:

@@ -88,3 +88,12 @@ def describe_busy_owner(name: str) -> str:
 def execution_name(arn: str) -> str:
     """Return the name in an execution's ARN."""
     return arn.rpartition(":")[2]
+
+
+def require_no_deployment(active: str | None) -> None:
+    """Raise ``DeploymentActive`` if there's a deployment in progress. ``active`` is its ID."""
+    if active:
+        raise DeploymentActive(
+            f"deployment {active} is in progress; wait for it to finish or stop it, then deploy "
+            "again"
+        )

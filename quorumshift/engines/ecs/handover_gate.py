@@ -37,9 +37,12 @@ _WATCH_SECONDS = 60
 
 @dataclass(frozen=True, slots=True)
 class HandoverGate:
-    """Decides the last hook's result. ``watch_minutes``: how long green serves all users
-    before the votes move, in AWS's time. ``votes_may_move``: whether its metrics were good.
-    ``approved``: the operator's decision after that; ``None``: none yet."""
+    """Decides the last hook's result.
+
+    ``watch_minutes`` is how long green serves all traffic before the votes move. ``votes_may_move``
+    returns whether its metric checks have passed. ``approved`` returns the operator's decision, or
+    ``None`` while that is pending.
+    """
 
     observer: Observer
     deployments: DeploymentReader

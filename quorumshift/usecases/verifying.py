@@ -1,0 +1,70 @@
+"""Verifies the Raft cluster before a deployment, and records which alarms it may ignore."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from quorumshift.domain.cluster.degraded import has_only_blue_voters
+from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.ownership import require_no_deployment
+from quorumshift.domain.deployment.progress import Alarm
+from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, DeploymentActive
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
+
+_FAILED = "the Raft health check failed"
+
+
+@dataclass(frozen=True, slots=True)
+class RaftVerifier:
+    """Checks that a cluster is ready for a deployment."""
+
+    observer: Observer
+    find_active_deployment: Callable[[], str | None]
+    read_alarms: Callable[[], Sequence[Alarm]]
+    find_blue_alarms: Callable[[], Sequence[str]]
+    is_blue_green: bool
+
+    def verify(self, state: DeployState) -> dict[str, Any]:
+        """Wait until the cluster is healthy, and return the verdict as JSON.
+
+        With ``ignoreFiringAlarms`` or ``allowDegraded``, the result also lists the alarms to
+        ignore. They're recorded now so that a retry of ``CreateDeployment`` can't add an alarm
+        that the new version caused.
+        """
+        health = self._wait_until_healthy()
+        result = dict(to_json(health.verdict))
+        request = state.known_request
+        # The guard keeps its own list, in the deployment's record.
+        if request and request.ignore_firing_alarms and self.is_blue_green:
+            result["ignoredAlarms"] = [alarm.name for alarm in self.read_alarms() if alarm.firing]
+        if state.allows_degraded:
+            # Another deployment could still swap the target groups' roles.
+            require_no_deployment(self.find_active_deployment())
+            ignored = {*result.get("ignoredAlarms", ()), *self.find_blue_alarms()}
+            result["ignoredAlarms"] = sorted(ignored)
+            result["supersedesHandover"] = has_only_blue_voters(health.observation)
+        return result
+
+    def _wait_until_healthy(self) -> HealthCheck:
+        """Wait until the cluster is healthy and stable, and the nodes' data agrees.
+
+        Raises ``ClusterUnsafe`` or ``ClusterUnsettled`` otherwise, or ``DeploymentActive`` if
+        another deployment explains the problem. A Retry in the state machine couldn't do this
+        waiting, because stability takes two polls and each invocation would start over.
+        """
+        health = self.observer.wait_until_whole(None, self.observer.compare)
+        try:
+            return require_healthy(health, _FAILED)
+        except (ClusterUnsafe, ClusterUnsettled) as error:
+            active = self.find_active_deployment()
+            if active is not None:
+                raise DeploymentActive(
+                    f"deployment {active} is in progress and is changing the voters: "
+                    f"{str(error).rstrip('.')}. Wait for it to finish or stop it, then deploy again"
+                ) from error
+            if self.is_blue_green:  # raise the same error with advice added
+                require_healthy(self.observer.advise(health), _FAILED)
+            raise
