@@ -221,12 +221,12 @@ def test_a_mistake_is_named_with_its_line(
         (
             '[[checks]]\nname = "a"\n',
             3,
-            ["checks[1] must set exactly one of `path`, `function` or `holds`"],
+            ["checks[1] must set exactly one of `path`, `function`, `command` or `holds`"],
         ),
         (
             CHECK + 'function = "f"\n',
             3,
-            ["checks[1] must set exactly one of `path`, `function` or `holds`"],
+            ["checks[1] must set exactly one of `path`, `function`, `command` or `holds`"],
         ),
         ('[[checks]]\nname = "a"\nfunction = "f"\nstatus = 204\n', 6, ["status requires `path`"]),
         ('[raft]\nwithout = ["learners"]\n', 4, ['raft.without requires raft.dialect = "http"']),

@@ -271,7 +271,7 @@ def alarms_that_are_off_ring(patch: Patch) -> None:
     rule = quorumshift.engines.codedeploy.groups.parse_alarm_configuration
     patch.setattr(
         "quorumshift.engines.codedeploy.groups.parse_alarm_configuration",
-        lambda group: AlarmConfiguration(rule(group).names, off=False),
+        lambda *arguments: AlarmConfiguration(rule(*arguments).names, off=False),
     )
 
 

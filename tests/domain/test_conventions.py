@@ -71,6 +71,7 @@ def test_a_code_is_its_name_in_camel_case() -> None:
 
 
 SAYS_SOMETHING: dict[str, Any] = {
+    "CommandStep.status": "pending",  # no step counts as passed
     "Capabilities.membership_list": True,
     "Capabilities.newer_may_lead": True,
     "CaughtError.name": "Unknown",

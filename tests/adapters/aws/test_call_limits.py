@@ -159,6 +159,7 @@ TWICE = {
     "register_scalable_target": SETS,
     "send_task_success": "is refused as over, and at worst the next wait is ended too",
     "start_build": "carries a token",
+    "run_task": "it has a client token",
     "start_execution": "carries a name",
     "stop_build": SETS,
     "stop_deployment": SETS,

@@ -26,7 +26,7 @@ from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT
 
-MOST_BYTES = 3_050_000
+MOST_BYTES = 3_000_000
 ISOLATED = """
 import sys
 package, allowed, code = sys.argv[1:]
