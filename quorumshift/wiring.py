@@ -376,13 +376,13 @@ class Wiring:
             observer=self.observer,
             locks=self.locks,
             deployments=self.deployments,
-            green=self.service,
+            green_tasks=self.service,
             alarms=self.alarms,
             evidence=self.evidence(),
             handovers=self.handovers,
             clock=self.clock,
             policy=self.policy,
-            own=None if self.blue_green.has_hook_per_step else self.own_checks,
+            custom_checks=None if self.blue_green.has_hook_per_step else self.own_checks,
             analyzer=self._analyzer() if self.metric_checks else None,
         )
 
@@ -688,7 +688,7 @@ class Wiring:
             observer=self.observer,
             locks=self.locks,
             discovery=self.service,
-            green=self.service,
+            green_tasks=self.service,
             deployments=self.deployments,
             definitions=self.definitions,
             images=self.images,
@@ -705,7 +705,7 @@ class Wiring:
                 listener_seconds=settings.trial_listener_seconds,
             ),
             trial=TrialLoad(settings.trial_requests, settings.trial_seconds, settings.trial_p99_ms),
-            own=self.own_checks,
+            custom_checks=self.own_checks,
         )
 
     # What only commands use.

@@ -22,14 +22,14 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     handover_input = HandoverInput.read(event)
     handover = wiring().handover
     check = handover.final_check(handover_input.deployment)
-    result = check.found
+    result = check.result
     invocation = HookInvocation(handover_input.deployment, handover_input.hook)
     if result.passed and handover_input.hook == RETURNED:  # ECS gets it when this execution ends
         unsent = replace(result, evidence={**result.evidence, UNSENT: True})
-        record_result(invocation.deployment, unsent, evidence, retry_budget(None))
-        result = handover.recheck_if_stale(check, handover_input.deployment).found
+        record_result(invocation.deployment, unsent, evidence, retry_budget(context=None))
+        result = handover.recheck_if_stale(check, handover_input.deployment).result
     elif result.passed:
         if handover_input.hook:
             hook_answers().answer(handover_input.deployment, handover_input.hook, True)
-        record_result(invocation.deployment, result, evidence, retry_budget(None))
+        record_result(invocation.deployment, result, evidence, retry_budget(context=None))
     return {"answered": result.passed, "reason": result.reason}

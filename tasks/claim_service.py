@@ -11,10 +11,11 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Claim the service, and return the result for ``$.claim``. ``PollOtherSteps`` calls this
-    function again for as long as another execution's pre-deploy steps are running.
+    """Make this execution the only one that may deploy the service, unless it's being skipped, and
+    return the result for ``$.claim``.
 
-    Raises ``DeploymentActive``, ``StoppedForAnother`` and ``Transient``.
+    ``PollOtherSteps`` calls this function again for as long as another execution's pre-deploy steps
+    are running. Raises ``DeploymentActive``, ``StoppedForAnother`` and ``Transient``.
     """
     if "skipped" in event:
         return dict(to_json(Claim()))

@@ -29,7 +29,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if awaits_answer(handover_input):
         invocation = HookInvocation(deployment, hook)
         failure = build_hook_failure(conclusion, state.plan)
-        send_result(invocation, failure, hook_answers(), evidence, retry_budget(None))
+        send_result(invocation, failure, hook_answers(), evidence, retry_budget(context=None))
     if not deployment:
         _finish_reconciliation(state, conclusion)
     elif conclusion.votes_are_on_blue and (state.observation.stopped or not hook):

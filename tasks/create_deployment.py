@@ -25,6 +25,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         execution.id, execution.start_time, supersedes=state.supersedes_handover
     )
     revision = state.revision
+    # The mark is stored in the deployment, so that hooks can read its execution and options.
     mark = mark_for(
         execution.id,
         revision.new,

@@ -14,7 +14,7 @@ from quorumshift.logs import logger
 from quorumshift.usecases.retries import find_deployment, send_final_notification
 from tasks.wiring import answers_ping, wiring
 
-_FIXABLE = ("ClusterUnsafe", "ClusterUnsettled", "RollbackFailed", "TrafficAstray")
+_ERRORS_WITH_ADVICE = ("ClusterUnsafe", "ClusterUnsettled", "RollbackFailed", "TrafficAstray")
 
 
 @answers_ping
@@ -34,9 +34,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
                 find_deployment(app.deployments, app.clock, arn, since, app.clock.now()) or ""
             )
     cleanup = app.finalizer.after_failure(arn, since, deployment_id)
-    cause_describes_traffic = (
-        state.failure and state.failure.name == TrafficAstray.__name__
-    )  # in its cause
+    cause_describes_traffic = state.failure and state.failure.name == TrafficAstray.__name__
     status_text = (
         cleanup.standing if cause_describes_traffic else app.traffic_meter.complete(cleanup)
     )
@@ -49,13 +47,13 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
 def _find_fix(state: DeployState) -> str:
     """Return the advice for misrouted traffic or an unhealthy cluster, if that's what failed."""
-    if not state.failure or state.failure.name not in _FIXABLE:
+    if not state.failure or state.failure.name not in _ERRORS_WITH_ADVICE:
         return ""
     app = wiring()
     try:
         if app.deployments.active():
             return ""
-        cluster = app.observer.observe(None)
+        cluster = app.observer.observe(deployment=None)
         if repair := recommend_repair(cluster, app.dialect, app.policy):
             return repair
         problem = app.routing_check.find_problem(cluster)

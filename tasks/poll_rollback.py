@@ -22,7 +22,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     intervals = PollIntervals.of(state)
     previous = state.optional(RollbackStatus, "rollback")
     if previous is None:  # no wait precedes the first poll
-        intervals = replace(intervals, saved=intervals.poll_seconds)
+        intervals = replace(intervals, seconds_saved=intervals.poll_seconds)
     missed = state.missed_of_rollback.count
     return dict(
         to_json(app.monitor.poll_rollback(state.deployment.id, previous, intervals, missed))

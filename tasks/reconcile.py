@@ -24,7 +24,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         return {"started": "", "reason": "Received an AWS Health event."}
     reconciler = Reconciler(app.handover, app.handovers, app.dialect, app.policy, app.bootstrapper)
     result = retry_budget(context).call(reconciler.reconcile)
-    if result.alarming:
+    if result.needs_alert:
         notification = unreconciled(app.settings.service, result.reason)
         app.notifier.notify(notification)
     logger.info(result.reason)

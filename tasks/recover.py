@@ -18,7 +18,7 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     The event's ``way`` identifies the agreed plan, and nothing changes without it. Its ``snapshot``
     optionally selects the snapshot to restore.
     """
-    recovery = replace(wiring().recovery, chosen=str(event.get("snapshot", "")))
+    recovery = replace(wiring().recovery, snapshot_location=str(event.get("snapshot", "")))
     agreed_plan = event.get("way")
     seconds_left = context.get_remaining_time_in_millis() / 1000
     result = (

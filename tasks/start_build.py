@@ -20,5 +20,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     request = state.request
     if request.source is None:
         raise InvalidRequest("source: missing; StartBuild requires a commit to build")
-    mark = build_mark(state.execution.id)
+    mark = build_mark(state.execution.id)  # identifies the build as this execution's
     return {"id": wiring().builds.start(request.source, mark), "waited": 0}

@@ -22,7 +22,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     verified = app.finalizer.after_success(state.deployment.id)
     checks = evidence().read(state.deployment.id)
     measurements = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
-    if not verified.another:
+    if not verified.another:  # otherwise, a later deployment controls the traffic
         measurements["serving"] = app.traffic_meter.require(state.revision.new)
     state = DeployState.read({**event, "outcome": measurements})
     return {**to_json(app.messages.deployed(state, verified.another)), **measurements}

@@ -23,7 +23,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     verified = app.finalizer.after_rollback(state.deployment.id)
     checks = evidence().read(state.deployment.id)
     measurements = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
-    if not verified.another:
+    if not verified.another:  # otherwise, a later deployment controls the traffic
         measurements["serving"] = app.traffic_meter.require(state.revision.old)
         if is_degraded(verified.seen.observation, app.policy):
             measurements["serving"] += ", but the cluster is still degraded"

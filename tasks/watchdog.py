@@ -68,4 +68,4 @@ def _clean_up_execution(detail: dict[str, Any]) -> dict[str, Any]:
 
 def _send_hook_result(invocation: HookInvocation, result: HookResult) -> None:
     """Record a hook's result and send it to the engine, without retries."""
-    send_result(invocation, result, hook_answers(), evidence, retry_budget(None))
+    send_result(invocation, result, hook_answers(), evidence, retry_budget(context=None))

@@ -181,8 +181,8 @@ def connect_preparation(
 
 
 def _connect_claim(machine: sdk.Machine) -> None:
-    """Connect the states that claim the service and wait for another execution's pre-deploy
-    steps."""
+    """Connect the states that make this execution the service's only owner, and that wait for
+    another execution's pre-deploy steps. An empty ``waitsFor`` means that none is running."""
     machine.chain("ClaimService", "AreOtherStepsRunning")
     machine.when("AreOtherStepsRunning", "$.claim.waitsFor", "", "ReplaceOrNot")
     machine.otherwise("AreOtherStepsRunning", "WaitForOtherSteps")
@@ -218,7 +218,8 @@ def _connect_deployment_loop(machine: sdk.Machine) -> None:
     machine.when("HowIsItGoing", decision, "succeeded", "VerifyOutcome")
     machine.otherwise("HowIsItGoing", "StopDeployment")
     machine.chain("CountFailedPoll", "PollAgain")
-    machine.when_less("PollAgain", "$.missed.looks", "$.missed.most", "PauseForDeployment")
+    failed_polls, limit = "$.missed.looks", "$.missed.most"
+    machine.when_less("PollAgain", failed_polls, limit, "PauseForDeployment")
     machine.otherwise("PollAgain", "StopDeployment")
     machine.chain("VerifyOutcome", "NotifySucceeded", "Deployed")
 
@@ -235,8 +236,8 @@ def _connect_rollback_loop(machine: sdk.Machine) -> None:
     machine.when("IsItUndone", "$.rollback.decision", "succeeded", "VerifyOutcome")
     machine.otherwise("IsItUndone", "WaitForRollback")
     machine.chain("CountFailedRollbackPoll", "PollRollbackAgain")
-    missed, limit = "$.missedOfRollback.looks", "$.missedOfRollback.most"
-    machine.when_less("PollRollbackAgain", missed, limit, "PauseForRollback")
+    failed_polls, limit = "$.missedOfRollback.looks", "$.missedOfRollback.most"
+    machine.when_less("PollRollbackAgain", failed_polls, limit, "PauseForRollback")
     machine.otherwise("PollRollbackAgain", "GiveUpRollback")
     machine.chain("GiveUpRollback", "NotifyFailed", "Failed")
     machine.chain("VerifyRollback", "NotifyRolledBack", "RolledBack")

@@ -103,7 +103,8 @@ def _connect_deployment_loop(machine: sdk.Machine) -> None:
     machine.when("HowIsItGoing", "$.observation.phase", "superseded", "VerifyRollback")
     machine.otherwise("HowIsItGoing", "StopDeployment")
     machine.chain("CountFailedPoll", "PollAgain")
-    machine.when_less("PollAgain", "$.missed.looks", "$.missed.most", "PauseForDeployment")
+    failed_polls, limit = "$.missed.looks", "$.missed.most"
+    machine.when_less("PollAgain", failed_polls, limit, "PauseForDeployment")
     machine.otherwise("PollAgain", "StopDeployment")
     machine.chain("PauseForDeployment", "PollDeployment")
 
@@ -119,8 +120,8 @@ def _connect_rollback_loop(machine: sdk.Machine) -> None:
     machine.otherwise("IsItUndone", "RollingBack")
     machine.catch_transient("RollingBack", "CountFailedRollbackPoll", "$.unseen")
     machine.chain("CountFailedRollbackPoll", "PollRollbackAgain")
-    missed, limit = "$.missedOfRollback.looks", "$.missedOfRollback.most"
-    machine.when_less("PollRollbackAgain", missed, limit, "PauseForRollback")
+    failed_polls, limit = "$.missedOfRollback.looks", "$.missedOfRollback.most"
+    machine.when_less("PollRollbackAgain", failed_polls, limit, "PauseForRollback")
     machine.otherwise("PollRollbackAgain", "GiveUpRollback")
     machine.chain("PauseForRollback", "RollingBack")
     machine.chain("GiveUpRollback", "NotifyFailed")

@@ -57,7 +57,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         raise InvalidRequest(f"--allow-degraded: {why}")
     views = service.views
     choice, differ = _of_file(service, request, file) if file else _of_request(service, request)
-    live, after = choice.live, None if choice.copy else choice.base
+    live, after = choice.live, None if choice.needs_copy else choice.base
     hold = views.hold()
     active = None if hold else service.deployments.active()
     replaces = bool(active) and request.when_busy == REPLACE
@@ -107,7 +107,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         steps=(),
         termination_minutes=0,
         handover=handover,
-        irreversible=request.irreversible and (after != live or choice.moved),
+        irreversible=request.irreversible and (after != live or choice.tag_moved),
         bake_minutes=service.configuration.deployment.bake_minutes,
         approve=request.approval,
         replaces=f"deployment {active}{_whose(service)}" if replaces else "",
@@ -177,16 +177,20 @@ def _of_request(service: Service, request: Request) -> tuple[Choice, tuple[Chang
         choice = replace(
             choice, warnings=(*choice.warnings, *revisions.warn_of_newer_revision(choice.live))
         )
-    if request.source and choice.base == choice.live and not choice.sharing:
+    if request.source and choice.base == choice.live and not choice.image_containers:
         return choice, None
     if request.source:
         return choice, changes(
             definitions.contents(choice.live), revisions.render(choice, _NOT_BUILT)
         )
-    before = with_digest(definitions.image(choice.live), choice.serves) if choice.moved else ""
-    image = service.images.resolve(with_tag(choice.image)) if choice.moved else choice.image
+    before = (
+        with_digest(definitions.image(choice.live), choice.serving_digest)
+        if choice.tag_moved
+        else ""
+    )
+    image = service.images.resolve(with_tag(choice.image)) if choice.tag_moved else choice.image
     differ = changes(definitions.contents(choice.live, before), revisions.render(choice, image))
-    if choice.copy and not differ and not definitions.is_active(choice.live):
+    if choice.needs_copy and not differ and not definitions.is_active(choice.live):
         differ = (Change("status", "deregistered", "active"),)
     return choice, differ
 
@@ -234,7 +238,7 @@ def _of_file(
         *revisions.warn_of_mutable_tags(contents),
     )
     if request.source:
-        return Choice(live, live, "", copy=True, refusals=refusals, warnings=warnings), differ
+        return Choice(live, live, "", needs_copy=True, refusals=refusals, warnings=warnings), differ
     if request.image:
         warnings += tuple(warn_of_old_sidecars(contents, image, request.image))
     choice = Choice(live, live, image, bool(differ), serves, refusals=refusals, warnings=warnings)

@@ -14,7 +14,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from quorumshift.domain.data import from_json, from_partial_json, stored_as, table
-from quorumshift.domain.deployment.budgets import MOST_FAILED
+from quorumshift.domain.deployment.budgets import MAX_FAILED_POLLS
 from quorumshift.domain.deployment.progress import HookResult
 
 if TYPE_CHECKING:
@@ -392,7 +392,9 @@ class DeployState(_State):
     def error(self) -> CaughtError | None:
         """The error that ended the deployment: of a state, or of the last of too many polls."""
         loops = (self.missed_of_rollback, self.missed)
-        return self.failure or next((one.last for one in loops if one.count >= MOST_FAILED), None)
+        return self.failure or next(
+            (one.last for one in loops if one.count >= MAX_FAILED_POLLS), None
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, cast
 
-from quorumshift.domain.deployment.budgets import ROOM_SECONDS
+from quorumshift.domain.deployment.budgets import PREEMPTION_TIMEOUT_SECONDS
 from quorumshift.domain.deployment.marks import make_room as preempted_by
 from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.execution_state import DeployState
@@ -31,9 +31,10 @@ def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
     other = deployments.newest()
     if other is None or not other.is_open or last.deployment not in ("", other.id):
         return replace(last, decision=PreemptionDecision.FREE)
-    if last.waited >= ROOM_SECONDS:
+    if last.waited >= PREEMPTION_TIMEOUT_SECONDS:
         raise DeploymentActive(
-            f"deployment {other.id} was still rolling back after {ROOM_SECONDS // 60} minutes. "
+            f"deployment {other.id} was still rolling back after "
+            f"{PREEMPTION_TIMEOUT_SECONDS // 60} minutes. "
             "Wait for it to finish (see `quorumshift status`), then deploy again"
         )
     last = replace(last, waited=last.waited + data.timing.poll_seconds)

@@ -22,7 +22,7 @@ from quorumshift.domain.messages.notice import approval_wanted, handover_approva
 from quorumshift.ports.deployments import Evidence, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier
 
-_READABLE_SECONDS = 60.0
+_LOG_DELAY_SECONDS = 60.0
 """How long to wait until a decision is readable in the evidence; usually a few seconds."""
 _PAUSE_SECONDS = 1.0
 
@@ -49,6 +49,8 @@ class ApprovalGate:
         one.
 
         Returns the hook's result, or ``None`` while the approval is pending.
+
+        ``approval.question`` is ``None`` until the approval has been requested.
         """
         if TRAFFIC.name not in deployment.approve:
             return check(deployment.id)
@@ -111,6 +113,8 @@ class Approver:
 
         Raises ``InvalidRequest`` if the deployment is not waiting, has the opposite decision, or
         the approval is too late. Raises ``Transient`` if it is unknown whether the decision counts.
+
+        ``approval.question`` is the ID of the waiting hook invocation, which is empty with ECS.
         """
         approval = approval_of(self.evidence.read(deployment), pause)
         if approval.question is None:
@@ -144,7 +148,7 @@ class Approver:
 
         The log is eventually consistent, so another operator's decision may precede ours.
         """
-        deadline = self.clock.now() + _READABLE_SECONDS
+        deadline = self.clock.now() + _LOG_DELAY_SECONDS
         while (decision := approval_of(self.evidence.read(deployment), pause).answer) is None:
             if self.clock.now() >= deadline:
                 raise Transient(

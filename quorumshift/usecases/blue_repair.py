@@ -21,7 +21,7 @@ from quorumshift.ports.system import Clock
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 
-_LONGEST_SECONDS = 10.0
+_TIME_LIMIT_SECONDS = 10.0
 """How long one poll spends on the repair. The next poll continues it."""
 _PAUSE_SECONDS = 1.0
 
@@ -50,7 +50,7 @@ class BlueRepair:
 
         After adding a learner, keep polling so that it can be promoted as soon as it catches up.
         """
-        deadline = self.clock.now() + _LONGEST_SECONDS
+        deadline = self.clock.now() + _TIME_LIMIT_SECONDS
         awaits_learner = False
         while self.clock.now() < deadline:
             cluster = self.observer.observe(deployment)

@@ -26,11 +26,11 @@ from quorumshift.ports.raft import BootstrapStore, BootstrapTasks
 from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.usecases.observer import PAUSE, Observer
 
-_POLL_SECONDS = 60.0
+_TIME_LIMIT_SECONDS = 60.0
 """How long one run waits for tasks to answer. Not the policy's deadline, which may be longer than
 ``Keep`` may run."""
-_LONGEST_PAUSE = 5.0
-_SENDING_SECONDS = 300
+_MAX_PAUSE_SECONDS = 5.0
+_SEND_WINDOW_SECONDS = 300
 """Of the functions that find the same problem within this time, one tries to send the message."""
 
 
@@ -59,7 +59,7 @@ class Bootstrapper:
             running = record is not None and record.state is BootstrapState.RUNNING
             return "" if running else self._bootstrap_and_alert(record)
         except Transient as error:
-            if not self.observer.observe(None).voters:
+            if not self.observer.observe(deployment=None).voters:
                 raise
             logger.warning("Skipping the bootstrap, because the cluster already exists: %s", error)
             return ""
@@ -96,7 +96,7 @@ class Bootstrapper:
         """
         record = self.store.read()
         if record is None or record.version < agreed_plan.record_version:
-            cluster = self.observer.observe(None)
+            cluster = self.observer.observe(deployment=None)
             tasks = self._read_statuses(cluster)
             current_plan = plan_bootstrap(
                 plan_recovery(cluster, None), record, cluster, tasks, has_snapshot=False
@@ -105,7 +105,7 @@ class Bootstrapper:
                 raise ChangeRefused(f"No new cluster was bootstrapped. {current_plan.reason}")
             record = self._store_record(name_nodes(agreed_plan.record_version, cluster, tasks))
         step, _ = self._perform_steps(record)
-        if step.reason or not self.observer.observe(None).voters:
+        if step.reason or not self.observer.observe(deployment=None).voters:
             raise Transient(step.reason or "the new cluster did not respond; check the task logs")
 
     def _read_statuses(self, cluster: ClusterObservation) -> Statuses:
@@ -120,10 +120,10 @@ class Bootstrapper:
         A step either stores a new record or sends the stored one to tasks. Returns the last step
         and the record's version.
         """
-        deadline = self.clock.now() + _POLL_SECONDS
+        deadline = self.clock.now() + _TIME_LIMIT_SECONDS
         pause = PAUSE
         while True:
-            cluster = self.observer.observe(None)
+            cluster = self.observer.observe(deployment=None)
             step = decide(record, cluster, self._read_statuses(cluster))
             if step.write is not None:
                 record = self._store_record(step.write)
@@ -136,7 +136,7 @@ class Bootstrapper:
             if not step.poll or self.clock.now() >= deadline:
                 return step, record.version if record else 0
             self.clock.sleep(pause)
-            pause = min(pause * 1.5, _LONGEST_PAUSE)
+            pause = min(pause * 1.5, _MAX_PAUSE_SECONDS)
             record = self.store.read()
 
     def _store_record(self, record: BootstrapRecord) -> BootstrapRecord:
@@ -159,12 +159,16 @@ class Bootstrapper:
         return step.reason
 
     def _send_alert(self, step: BootstrapStep, version: int) -> None:
-        """Send the step's alert at most once a day. If sending fails, a later run tries again."""
+        """Send the step's alert at most once a day. If sending fails, a later run tries again.
+
+        ``sent.claim`` records a key, and succeeds only for the first caller. The short-lived key
+        picks one sender among concurrent runs, and the daily key records that the alert was sent.
+        """
         now = self.clock.now()
         cause = f"bootstrap-{version}-{step.alert.replace(' ', '-')}"
         daily_key = f"{cause}-{now // SAME_PROBLEM_SECONDS:.0f}"
         if not self.sent.was_sent(daily_key) and self.sent.claim(
-            f"{daily_key}-{now // _SENDING_SECONDS:.0f}"
+            f"{daily_key}-{now // _SEND_WINDOW_SECONDS:.0f}"
         ):
             notice = no_cluster(self.service, step.alert, step.reason)
             self.notifier.notify(notice)

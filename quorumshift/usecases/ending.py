@@ -19,7 +19,7 @@ from quorumshift.domain.deployment.serving import Serving, who_serves
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
 from quorumshift.domain.handover.locks import unneeded_locks
 from quorumshift.domain.recovery.rollback import (
-    APPEARS,
+    ROLLBACK_VISIBLE_SECONDS,
     lacks_rollback,
     left_behind,
     members_to_remove,
@@ -89,7 +89,7 @@ def _sentence(text: str) -> str:
 def confirm_no_rollback(deployment: Deployment, deployments: Deployments, clock: Clock) -> bool:
     """Whether a deployment ended without a rollback, as after "Stop deployment" in CodeDeploy's
     console. This waits as long as a rollback can take to be listed."""
-    deadline = clock.now() + APPEARS
+    deadline = clock.now() + ROLLBACK_VISIBLE_SECONDS
     while lacks_rollback(deployment):
         if clock.now() >= deadline:
             return True

@@ -34,15 +34,15 @@ RETRY_SECONDS = 10.0
 a learner is about to catch up. Real seconds, as the cluster counts them."""
 TRY_EVERY_SECONDS = 0.1
 """The pause between two tries."""
-STARTS_SECONDS = 2.0
+LEARNER_START_SECONDS = 2.0
 """How long an admission waits for the learner's first answer. Later iterations wait for a slower
 one."""
-_MAY_BE_EARLY = (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
+_RETRIED_STEPS = (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
 """The steps that Raft may refuse only because they come too early."""
 _GIVES_UP_VOTE_OR_LOCK = (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
-_WHY_STOPPED = "quorumshift: it leads a Raft that cannot move leadership, and has to leave"
+_STOP_REASON = "quorumshift: it leads a Raft that cannot move leadership, and has to leave"
 """What ECS shows as the reason."""
-FRESH_SECONDS = 1.0
+MAX_CHECK_AGE_SECONDS = 1.0
 """The greatest age of the observation on which blue is allowed to stop."""
 
 
@@ -50,11 +50,11 @@ FRESH_SECONDS = 1.0
 class FinalCheck:
     """Whether blue may stop.
 
-    ``found``: the hook's result, with its evidence. ``cluster``: the observation. ``at``: when that
-    was complete, in epoch seconds.
+    ``result``: the hook's result, with its evidence. ``cluster``: the observation. ``at``: when
+    that was complete, in epoch seconds.
     """
 
-    found: HookResult
+    result: HookResult
     cluster: ClusterObservation
     at: float
 
@@ -104,7 +104,11 @@ class Handover:
         started.
         """
         if deployment is None:
-            return ClusterState(self._observer.observe(None), False, self.find_active_deployment())
+            return ClusterState(
+                self._observer.observe(deployment=None),
+                stopped=False,
+                busy=self.find_active_deployment(),
+            )
         details = self._deployments.brief(deployment)
         superseded_reason = why_superseded(self._deployments, details)
         stopped = details.progress is not Progress.RUNNING
@@ -131,7 +135,7 @@ class Handover:
         """
         step, cluster = planned.plan.step, state.cluster
         if step is None:
-            return StepResult("")
+            return StepResult(refused="")
         if (changed := self._describe_deployment_change(state, deployment)) is not None:
             return StepResult(changed)
         if recovered := self._find_recovered_voters(step, cluster):
@@ -141,7 +145,7 @@ class Handover:
             return refusal
         if step.kind is StepKind.ADMIT and (failure := self._replace_diverged_leader(cluster)):
             return StepResult(failure)
-        deadline = self._clock.now() + (RETRY_SECONDS if step.kind in _MAY_BE_EARLY else 0)
+        deadline = self._clock.now() + (RETRY_SECONDS if step.kind in _RETRIED_STEPS else 0)
         while True:
             if unreachable := self._find_newly_unreachable_voters(
                 step, cluster, admits_voter=planned.plan.admits_voter
@@ -159,8 +163,8 @@ class Handover:
                 self._clock.sleep(TRY_EVERY_SECONDS)
             else:
                 if step.kind is StepKind.ADMIT and planned.plan.promotes_next:
-                    self._wait_for_learner(step.address, _list_members_to_contact(cluster, 0)[:1])
-                return StepResult("")
+                    self._wait_for_learner(step.address, _list_members_to_contact(cluster)[:1])
+                return StepResult(refused="")
 
     def _refuse_if_data_is_needed(
         self, step: Step, cluster: ClusterObservation
@@ -196,7 +200,7 @@ class Handover:
         try:
             if not intact:
                 raise ChangeRefused("No voter has an intact copy of the data")
-            self._raft.transfer(str(intact[0].raft_id), _list_members_to_contact(cluster, 0))
+            self._raft.transfer(str(intact[0].raft_id), _list_members_to_contact(cluster))
         except (ChangeRefused, Transient) as error:
             return (
                 f"{copies.sentence} The affected node is the leader, so a new node would copy its "
@@ -211,15 +215,18 @@ class Handover:
         because a learner can't authenticate us.
         """
         addresses = [*leader, address]
-        deadline = self._clock.now() + STARTS_SECONDS
+        deadline = self._clock.now() + LEARNER_START_SECONDS
         while address not in self._raft.observe(addresses).reports and self._clock.now() < deadline:
             self._clock.sleep(TRY_EVERY_SECONDS)
 
     def _describe_deployment_change(
         self, state: ClusterState, deployment: str | None
     ) -> str | None:
-        """Describe how the deployment has changed since ``state`` was observed, or return
-        ``None``."""
+        """Describe how the deployment has changed since ``state`` was observed, or return ``None``.
+
+        Between deployments (``None``), ``state.busy`` is the deployment that was active then, if
+        any.
+        """
         if deployment is None:
             active = self.find_active_deployment()
             if active == state.busy:
@@ -259,6 +266,9 @@ class Handover:
 
         This checks only steps that could cost the quorum without those voters: removing, unlocking
         or stopping a node, or adding a voter that hasn't started yet.
+
+        Removing a node that was already unreachable (it has no ``report``) is exempt, because that
+        costs no healthy vote.
         """
         reduces_margin = admits_voter or step.kind in _GIVES_UP_VOTE_OR_LOCK
         target = cluster.node(step.address) if reduces_margin else None
@@ -274,7 +284,7 @@ class Handover:
 
     def recheck_if_stale(self, last_check: FinalCheck, deployment: str) -> FinalCheck:
         """Return ``last_check`` if it's recent, or check again whether the blue tasks may stop."""
-        is_fresh = self._clock.now() - last_check.at <= FRESH_SECONDS
+        is_fresh = self._clock.now() - last_check.at <= MAX_CHECK_AGE_SECONDS
         return last_check if is_fresh else self.final_check(deployment)
 
     def final_check(self, deployment: str) -> FinalCheck:
@@ -297,14 +307,14 @@ class Handover:
 
         Raises ``ChangeRefused`` and ``Transient``.
         """
-        self._execute_step(step, _list_members_to_contact(cluster, 0))
+        self._execute_step(step, _list_members_to_contact(cluster))
 
     def _execute_step(self, step: Step, via: list[str]) -> None:
         """Make the ECS or Raft call for a step. ``via`` lists the members to contact, in order."""
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
             self._locks.apply(step)
         elif step.kind is StepKind.END:
-            self._stop_task(str(step.task).rpartition("/")[2], _WHY_STOPPED)
+            self._stop_task(str(step.task).rpartition("/")[2], _STOP_REASON)
         elif step.kind is StepKind.ADMIT:
             self._raft.admit(step.address, via)
         elif step.kind is StepKind.DONE:
@@ -323,7 +333,7 @@ class Handover:
             self._raft.remove(step.raft_id, via)
 
 
-def _list_members_to_contact(cluster: ClusterObservation, earlier_attempts: int) -> list[str]:
+def _list_members_to_contact(cluster: ClusterObservation, earlier_attempts: int = 0) -> list[str]:
     """Return the addresses of the responding members, with the latest term's leader first.
 
     The list is rotated by ``earlier_attempts``, so a step that keeps being refused goes to a

@@ -28,7 +28,7 @@ from quorumshift.usecases.vote_locks import VoteLocks
 
 _REQUESTS_PER_TASK = 3
 """How many requests go through the test listener for each green task."""
-_MOST_REQUESTS = 30
+_MAX_REQUESTS = 30
 """The most requests for all tasks together."""
 
 
@@ -67,7 +67,7 @@ class HookChecks:
     observer: Observer
     locks: VoteLocks
     discovery: TaskDiscovery
-    green: TaskDiscovery
+    green_tasks: TaskDiscovery
     deployments: DeploymentReader
     definitions: TaskDefinitions
     images: ImageResolver
@@ -77,7 +77,7 @@ class HookChecks:
     policy: Policy
     addresses: Addresses
     trial: TrialLoad = TrialLoad()
-    own: OwnChecks | None = None
+    custom_checks: OwnChecks | None = None
 
     def allow_degraded(self, allowed: bool) -> HookChecks:
         """Return checks that require only a quorum of the old nodes, if ``allowed``."""
@@ -143,15 +143,15 @@ class HookChecks:
                 f"the test listener forwards to {', '.join(sorted(targets)) or 'no healthy task'}, "
                 f"which does not match the green tasks ({', '.join(sorted(green)) or 'none'})"
             )
-            return HookResult(name, False, reason, evidence)
+            return HookResult(name, passed=False, reason=reason, evidence=evidence)
         direct_failure = self._probe_tasks_directly(sorted(green))
         blue = [node.address for node in cluster.nodes if node.colour is Colour.BLUE]
         if direct_failure and any(not self._probe_tasks_directly([address]) for address in blue):
             reason = f"the blue tasks respond, but the green tasks do not: {direct_failure}"
-            return HookResult(name, False, reason, evidence)
+            return HookResult(name, passed=False, reason=reason, evidence=evidence)
         # The API shows new weights before the listener applies them, so blue might still reply.
         # Wait for the listener, unless green has already passed every test directly.
-        if direct_failure or not self.addresses.port or self.trial.requests or self.own:
+        if direct_failure or not self.addresses.port or self.trial.requests or self.custom_checks:
             self.clock.sleep(self.addresses.listener_seconds)
         return self._send_test_requests(name, len(green), evidence)
 
@@ -161,7 +161,7 @@ class HookChecks:
         """Send HTTP and WebSocket requests through the test listener, and fail the hook if any
         fails. Otherwise, run the load test, if one is configured."""
         url = self.addresses.test_url.rstrip("/")
-        count = min(_MOST_REQUESTS, _REQUESTS_PER_TASK * green_count)
+        count = min(_MAX_REQUESTS, _REQUESTS_PER_TASK * green_count)
         path, websocket_path = self.addresses.trial_path, self.addresses.websocket_path
         replies = [self.probe.get(url + path) for _ in range(count)] if path else []
         if websocket_path:
@@ -172,16 +172,18 @@ class HookChecks:
         if failures:
             return HookResult(
                 name,
-                False,
-                f"{len(failures)} of {len(replies)} test requests failed: {failures[0]}",
-                evidence,
+                passed=False,
+                reason=f"{len(failures)} of {len(replies)} test requests failed: {failures[0]}",
+                evidence=evidence,
             )
         summary = f"{count} requests" if path else f"{count} WebSocket connections"
         suffix = " and a WebSocket connection" if path and websocket_path else ""
         success_message = f"{green_count} green tasks responded to {summary}{suffix}."
         if not self.trial.requests:
-            return HookResult(name, True, success_message, evidence)
-        return self._run_load_test(HookResult(name, True, success_message, evidence), url + path)
+            return HookResult(name, passed=True, reason=success_message, evidence=evidence)
+        return self._run_load_test(
+            HookResult(name, passed=True, reason=success_message, evidence=evidence), url + path
+        )
 
     def _probe_tasks_directly(self, tasks: list[str]) -> str:
         """Send the test requests to each task's own address, and return the first failure, if any.
@@ -239,12 +241,12 @@ class HookChecks:
 
         With ``between_steps``, they run only while green has part of the traffic.
         """
-        if self.own is None or not result.passed:
+        if self.custom_checks is None or not result.passed:
             return result
         details = self.deployments.describe(deployment)
         if between_steps and not is_due(details, ()):
             return result
-        return self.own.ask(details, result)
+        return self.custom_checks.ask(details, result)
 
     def _try_to_lock_quorum(self, deployment: str) -> None:
         """Lock as much of a quorum as possible. After a failed hook CodeDeploy stops green at
@@ -281,7 +283,7 @@ class HookChecks:
 
         Returns the problem (empty if there is none) and the image digests that the tasks run.
         """
-        tasks = self.green.running(deployment)
+        tasks = self.green_tasks.running(deployment)
         digests = sorted({task.digest for task in tasks})
         if not tasks:
             return "no green tasks are running", digests

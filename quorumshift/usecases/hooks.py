@@ -7,13 +7,13 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.progress import ASKED, HookResult, at_step
+from quorumshift.domain.deployment.progress import REQUEST_DETAILS_KEY, HookResult, at_step
 from quorumshift.domain.errors import Transient
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Evidence, HookAnswers
 from quorumshift.usecases.retries import RetryBudget
 
-_EVIDENCE_SECONDS = 30.0
+_LOG_RETRY_SECONDS = 30.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,15 +22,15 @@ class HookInvocation:
 
     ``deployment``: the deployment's id.
     ``execution``: the id of CodeDeploy's invocation; empty with ECS.
-    ``green``: green's share of the traffic, if ECS invokes the hook between two steps.
-    ``asked``: the request's options as ECS passes them, which it may not show again.
+    ``green_percent``: green's share of the traffic, if ECS invokes the hook between two steps.
+    ``request_details``: the request's options as ECS passes them, which it may not show again.
     ``allows_degraded``: the deployment was requested with ``allowDegraded``.
     """
 
     deployment: str
     execution: str
-    green: float = 0.0
-    asked: Mapping[str, Any] = field(default_factory=dict)
+    green_percent: float = 0.0
+    request_details: Mapping[str, Any] = field(default_factory=dict)
     allows_degraded: bool = False
 
     @classmethod
@@ -68,11 +68,17 @@ def run_hook(
     except Transient:
         raise
     except Exception as error:  # noqa: BLE001 # every failure has to become an answer
-        result = HookResult(name, False, f"{type(error).__name__}: {error}")
+        result = HookResult(name, passed=False, reason=f"{type(error).__name__}: {error}")
     if result is None:
         return {"deployment": invocation.deployment, "answered": False}
-    options = {ASKED: dict(invocation.asked)} if invocation.asked else {}
-    result = replace(result, evidence={**result.evidence, **options, **at_step(invocation.green)})
+    options = (
+        {REQUEST_DETAILS_KEY: dict(invocation.request_details)}
+        if invocation.request_details
+        else {}
+    )
+    result = replace(
+        result, evidence={**result.evidence, **options, **at_step(invocation.green_percent)}
+    )
     send_result(invocation, result, answers, evidence, retries)
     return {"deployment": invocation.deployment, "answered": True, **to_json(result)}
 
@@ -90,7 +96,7 @@ def send_result(
     options. Without those options, later hooks wouldn't wait for an approval.
     """
     logged = record_result(invocation.deployment, result, evidence, retries)
-    if not logged and result.passed and invocation.asked:
+    if not logged and result.passed and invocation.request_details:
         raise Transient(
             f"could not write the options for {invocation.deployment} to the evidence log; try "
             "again"
@@ -111,7 +117,7 @@ def record_result(
     fields = {"deployment": deployment, **to_json(result)}
     logger.info("Hook %s", "passed" if result.passed else "failed", extra={"fields": fields})
     try:
-        deadline = min(retries.until, retries.clock.now() + _EVIDENCE_SECONDS)
+        deadline = min(retries.until, retries.clock.now() + _LOG_RETRY_SECONDS)
         short_retries = replace(retries, until=deadline)
         short_retries.call(lambda: evidence().write(deployment, result))
     except Exception as error:  # noqa: BLE001 # the answer must still be given

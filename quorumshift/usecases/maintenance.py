@@ -36,7 +36,7 @@ from quorumshift.ports.deployments import ExecutionSequence
 from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages
 from quorumshift.ports.tasks import Placements
 
-_DAY = 86_400
+_DAY_SECONDS = 86_400
 
 
 def may_make_a_node_due(event: Mapping[str, Any]) -> bool:
@@ -89,7 +89,10 @@ class Maintainer:
 
     def remember(self, event: Mapping[str, Any]) -> None:
         """Store the event if it's an AWS Health retirement notice that may affect the cluster's
-        tasks."""
+        tasks.
+
+        The stored notice lists the services whose tasks it names (``itemised``).
+        """
         if not (notice := read_retirement(event, self.home, self.clock.now())):
             return
         with contextlib.suppress(Exception):  # it must be stored; then it concerns all tasks
@@ -112,6 +115,8 @@ class Maintainer:
 
         ``request`` builds the engine's part of the deployment request. Returns the new execution's
         name, or an empty string if none was started.
+
+        ``plan.rule`` is the rule that delays the replacement, if any.
         """
         plan, last_execution = self.plan(facts, busy=busy)
         if not plan.nodes:
@@ -152,7 +157,7 @@ class Maintainer:
             failed_at=None if last_execution.succeeded else ended_at,
         )
         if draft.nodes[0].due is Due.WRONG_ZONE:
-            last_attempt = self.deploys.last_of(DUE, self.clock.now() - _DAY)
+            last_attempt = self.deploys.last_of(DUE, self.clock.now() - _DAY_SECONDS)
             circumstances = replace(circumstances, replaced_at=last_attempt.stopped)
         return plan_due(facts, placements, notices, circumstances), last_execution
 

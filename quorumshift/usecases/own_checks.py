@@ -44,7 +44,7 @@ from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
 from quorumshift.ports.traffic import CheckFunctions, MetricReader, Probe, ProductionRoute
 
-_PAUSE = 1.0
+_PAUSE_SECONDS = 1.0
 """Seconds between two attempts."""
 
 
@@ -78,14 +78,18 @@ class OwnChecks:
         return judged(hook_result, answers, green_percent(deployment))
 
     def _run_with_retries(self, check: OwnCheck, payload: Mapping[str, Any]) -> Answer:
-        """Run one check, retrying until it passes, fails or times out."""
+        """Run one check, retrying until it passes, fails or times out.
+
+        ``ok`` is ``None`` while the check has no verdict. That, or a pass that arrives after the
+        deadline, counts as a failure.
+        """
         deadline = self.clock.now() + check.seconds
         while True:
             answer = self._run_once(check, payload, deadline - self.clock.now())
             now = self.clock.now()
-            if answer.ok is not None or now + _PAUSE >= deadline:
+            if answer.ok is not None or now + _PAUSE_SECONDS >= deadline:
                 return counted(answer, check.seconds, late=now > deadline)
-            self.clock.sleep(_PAUSE)
+            self.clock.sleep(_PAUSE_SECONDS)
 
     def _run_once(self, check: OwnCheck, payload: Mapping[str, Any], seconds: float) -> Answer:
         """Invoke the check's Lambda function, or request its path from the test listener."""
@@ -121,6 +125,9 @@ class MetricAnalyzer:
 
         A new result is also written to the evidence log. If AWS doesn't respond, that counts as
         missing data.
+
+        ``analysis.shares`` are the traffic steps so far, and ``analysis.found`` is the latest
+        result.
         """
         if observation.deployment.progress is not Progress.RUNNING or not is_analysed(
             observation.deployment
@@ -161,14 +168,14 @@ class MetricAnalyzer:
                 )
         except Transient as error:
             read_error = str(error)
-        answers, good = {}, {}
+        answers, last_good = {}, {}
         for check in self.checks:
             comparison = Comparison(check.name, check.holds, check.minutes)
             check_series = series.get(check.name, {})
-            answers[check.name], good[check.name] = judge(
+            answers[check.name], last_good[check.name] = judge(
                 comparison, check_series, analysis, observation.waited, read_error
             )
-        return _combine_answers(replace(analysis, good=good), answers)
+        return _combine_answers(replace(analysis, good=last_good), answers)
 
     def _find_dimensions_by_colour(
         self, cluster: ClusterObservation | None
@@ -228,5 +235,5 @@ def _combine_answers(analysis: Analysis, answers: dict[str, Answer]) -> Analysis
             names = ", ".join(pending)
             message = f"waiting for metric data with {percent:g}% of traffic on green: {names}"
             return replace(analysis, waits=message)
-    result = judged(HookResult(METRICS, True, ""), failed or answers, percent)
+    result = judged(HookResult(METRICS, passed=True, reason=""), failed or answers, percent)
     return replace(analysis, found=result, waits="")

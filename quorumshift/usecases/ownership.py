@@ -30,9 +30,9 @@ from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock, Table
 from quorumshift.usecases.retries import IN_FLIGHT_SECONDS, PAUSE, RetryBudget
 
-_KEY = "owner"
+_OWNER_KEY = "owner"
 _WRITE_ATTEMPTS = 5
-_RECORD_SECONDS = 30.0
+_WRITE_RETRY_SECONDS = 30.0
 """How long to keep trying to record that the pre-deploy steps have ended."""
 
 
@@ -75,7 +75,7 @@ class Ownership:
     def check_during_build(self, state: DeployState) -> None:
         """Raise ``StoppedForAnother`` if the execution has been replaced. A build is harmless, so
         it continues if the table can't be read."""
-        if not state.claim.owns:
+        if not state.claim.owns:  # this execution never became the owner
             return
         try:
             self._read_as_owner(state.execution.id)
@@ -85,7 +85,7 @@ class Ownership:
     def begin_steps(self, state: DeployState, until: float) -> None:
         """Record that the pre-deploy steps are starting, and may run until this time. Raises
         ``StoppedForAnother`` and ``Transient``."""
-        if not state.claim.owns:
+        if not state.claim.owns:  # this execution never became the owner
             return
         work = Work(state.execution.id, until)
         self._update_owner(
@@ -95,7 +95,7 @@ class Ownership:
     def end_steps(self, state: DeployState, until: float = 0.0) -> None:
         """Record that the pre-deploy steps have ended, or will have by ``until``. If that fails,
         the next execution waits until the time given to :meth:`begin_steps`."""
-        if not state.claim.owns:
+        if not state.claim.owns:  # this execution never became the owner
             return
         work = Work(state.execution.id, until)
 
@@ -104,7 +104,7 @@ class Ownership:
             steps."""
             return replace(owner, steps=work) if owner.steps.execution == work.execution else owner
 
-        retries = RetryBudget(self.clock, self.clock.now() + _RECORD_SECONDS)
+        retries = RetryBudget(self.clock, self.clock.now() + _WRITE_RETRY_SECONDS)
         try:
             retries.call(lambda: self._update_owner(set_end_time))
         except Transient as error:
@@ -112,8 +112,11 @@ class Ownership:
 
     def begin_creation(self, state: DeployState) -> None:
         """Record that the deployment is being created. Raises ``StoppedForAnother`` and
-        ``Transient``."""
-        if not state.claim.owns:
+        ``Transient``.
+
+        If another execution takes over, it waits for this, so that it doesn't miss the deployment.
+        """
+        if not state.claim.owns:  # this execution never became the owner
             return
         execution = state.execution
         work = Work(execution.id, self.clock.now() + IN_FLIGHT_SECONDS)
@@ -128,8 +131,9 @@ class Ownership:
                 raise
 
     def end_creation(self, state: DeployState) -> None:
-        """Record that the deployment exists. If that fails, the claim ends with the execution."""
-        if not state.claim.owns:
+        """Record that the deployment exists. If that fails, the execution counts as preparing one
+        until it ends."""
+        if not state.claim.owns:  # this execution never became the owner
             return
 
         def mark_created(owner: Owner) -> Owner:
@@ -147,7 +151,12 @@ class Ownership:
             logger.warning("Could not record that the deployment exists: %s", error)
 
     def _find_other_steps(self, owner: Owner, state: DeployState) -> Claim:
-        """Return a claim that names any earlier pre-deploy steps that may still be running."""
+        """Return this execution's ownership, with any earlier pre-deploy steps that it must wait
+        for.
+
+        Raises ``DeploymentActive`` if an earlier step's ECS task still runs ``wait_seconds`` after
+        this execution started.
+        """
         other = execution_name(owner.steps.execution) or "(unknown)"
         now = self.clock.now()
         if state.command_step and (tasks := self.list_step_tasks()):
@@ -157,9 +166,11 @@ class Ownership:
                     "an earlier pre-deploy task is still running. Wait for it to finish or stop it "
                     f"(`{format_stop_command(tasks[0])}`), then deploy again"
                 )
-            return Claim(True, other, started + self.wait_seconds, tasks[0])
+            return Claim(
+                owns=True, waits_for=other, until=started + self.wait_seconds, task=tasks[0]
+            )
         if owner.steps.blocks(state.execution.id, now):
-            return Claim(True, other, owner.steps.until)
+            return Claim(owns=True, waits_for=other, until=owner.steps.until)
         return Claim(owns=True)
 
     def _take_ownership(self, owner: Owner, state: DeployState) -> Owner:
@@ -182,15 +193,15 @@ class Ownership:
     def _read_as_owner(self, execution: str) -> Owner:
         """Read the owner record. Raises ``StoppedForAnother`` if ``execution`` has been
         replaced."""
-        return require_ownership(_parse_owner(self.table.get(_KEY).text), execution)
+        return require_ownership(_parse_owner(self.table.get(_OWNER_KEY).text), execution)
 
     def _update_owner(self, change: Callable[[Owner], Owner]) -> Owner:
         """Apply ``change`` to the owner record with a conditional write, retrying after a
         conflict."""
         for _ in range(_WRITE_ATTEMPTS):
-            item = self.table.get(_KEY)
+            item = self.table.get(_OWNER_KEY)
             owner = change(_parse_owner(item.text))
-            if self.table.put(_KEY, json.dumps(to_json(owner)), over=item.serial):
+            if self.table.put(_OWNER_KEY, json.dumps(to_json(owner)), over=item.serial):
                 return owner
         raise Transient("several other executions are claiming the service; try again")
 

@@ -27,7 +27,7 @@ from quorumshift.domain.messages.notice import (
 )
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, Gap, needs_hooks
 from quorumshift.domain.recovery.periodic import (
-    GRACE_SECONDS,
+    WATCHDOG_GRACE_SECONDS,
     PeriodicAction,
     PeriodicObservation,
     action_failed,
@@ -37,7 +37,7 @@ from quorumshift.domain.recovery.periodic import (
     locks_to_release,
     needs_renewal,
 )
-from quorumshift.domain.recovery.rollback import APPEARS
+from quorumshift.domain.recovery.rollback import ROLLBACK_VISIBLE_SECONDS
 from quorumshift.domain.recovery.routing import MISROUTED
 from quorumshift.ports.deployments import Deployments, Evidence, Followers, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier, SentMessages
@@ -51,7 +51,7 @@ from quorumshift.usecases.retries import RetryBudget, find_other_deployment
 from quorumshift.usecases.routing import RoutingCheck
 from quorumshift.usecases.vote_locks import VoteLocks
 
-_LONGEST_PAUSE = 30.0
+_MAX_PAUSE_SECONDS = 30.0
 """The longest pause before the second observation. The policy's time may be longer than ``Keep``
 may run."""
 
@@ -113,7 +113,7 @@ class PeriodicReconciler:
             actions = tuple(action for action in actions if action is not PeriodicAction.RECONCILE)
         result = self._perform_actions(actions, facts)
         if result.gaps:
-            result, facts = self._confirm_gaps(result, facts)
+            result, facts = self._confirm_problems(result, facts)
         no_cluster_reason = self.bootstrapper and (
             bootstrap_problem or self.bootstrapper.report_loss(facts.cluster)
         )
@@ -125,7 +125,10 @@ class PeriodicReconciler:
     def _send_alerts(
         self, result: PeriodicResult, facts: PeriodicObservation, *, has_no_cluster: bool
     ) -> None:
-        """Alert the operator to each problem in ``result`` that isn't reported elsewhere."""
+        """Alert the operator to each problem in ``result`` that isn't reported elsewhere.
+
+        ``facts.moving`` means that a handover is running.
+        """
         # The bootstrap reports a cluster without members, and a handover a lost quorum.
         reported_elsewhere = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if has_no_cluster else (QUORUM_LOST,)
         gaps = (gap for gap in result.gaps if gap.code not in (*reported_elsewhere, MISROUTED))
@@ -155,6 +158,9 @@ class PeriodicReconciler:
         """Read the state of the cluster, our latest deployment, its handovers and auto scaling.
 
         Raises ``Transient``.
+
+        In the result, ``followed`` means that an execution or the watchdog still manages our
+        deployment, and ``other`` is the ID of any other active deployment.
         """
         since = datetime.fromtimestamp(
             self.clock.now() - LONGEST_EXECUTION_SECONDS, UTC
@@ -164,7 +170,7 @@ class PeriodicReconciler:
         suspended = self.scaling.suspended_for()
         if latest is None:
             other = self.deployments.active() or ""
-            cluster = self.observer.observe(None)
+            cluster = self.observer.observe(deployment=None)
             return self._add_external_deployment(
                 PeriodicObservation(
                     cluster,
@@ -184,13 +190,13 @@ class PeriodicReconciler:
             other = find_other_deployment(self.deployments, latest.id, details.undone_by)
         rolling_back = active is not None and not other
         seconds_since_end = self.followers.seconds_since_end(latest.execution)
-        grace_cutoff = self.clock.now() - GRACE_SECONDS
+        grace_cutoff = self.clock.now() - WATCHDOG_GRACE_SECONDS
         facts = PeriodicObservation(
             cluster=self.observer.observe(latest.id if running or rolling_back else None),
             ours=details,
             undoing=rolling_back,
             other=other,
-            followed=seconds_since_end is None or seconds_since_end < GRACE_SECONDS,
+            followed=seconds_since_end is None or seconds_since_end < WATCHDOG_GRACE_SECONDS,
             moving=handover_running,
             reverse_handovers=self.handovers.state(latest.id).ended,
             unanswered_hook=self.handovers.unanswered(latest.id, grace_cutoff) if running else "",
@@ -203,13 +209,16 @@ class PeriodicReconciler:
 
         A deployment doesn't count if it creates the service, or if it has our mark and just wasn't
         listed yet.
+
+        It's ``unguarded`` if it should have invoked our hooks by now, but none has logged a result.
         """
         if not facts.other:
             return facts
         details = self.deployments.brief(facts.other)
         if details.undoes:
             details = self.deployments.brief(details.undoes)
-        if details.revision is not None or details.creates_service:
+        started_by_us = details.revision is not None
+        if started_by_us or details.creates_service:
             return facts
         cluster = self.observer.observe(details.id)
         unguarded = needs_hooks(details, cluster) and not self.evidence().read(details.id)
@@ -225,7 +234,11 @@ class PeriodicReconciler:
         self, actions: Iterable[PeriodicAction], facts: PeriodicObservation
     ) -> PeriodicResult:
         """Perform each action even if others fail, check the traffic routing, and collect the
-        results."""
+        results.
+
+        The result's ``gaps`` are the problems to alert on: unprotected voters, failed actions and
+        misrouted traffic.
+        """
         done, failed, messages = [], [], []
         gaps = list(gaps_of(facts, self.policy))
         for action in actions:
@@ -236,7 +249,7 @@ class PeriodicReconciler:
                 gaps.append(action_failed(action, str(error), facts.cluster))
                 continue
             done.append(action.value)
-            if message and self._claim_notification(
+            if message and self._record_notification(
                 f"{self._build_daily_key(facts)}-{action.value}"
             ):
                 messages.append(message)
@@ -247,15 +260,15 @@ class PeriodicReconciler:
             failed.append(f"traffic was not checked: {error}")
         return PeriodicResult(tuple(done), tuple(failed), tuple(messages), tuple(gaps))
 
-    def _confirm_gaps(
+    def _confirm_problems(
         self, first: PeriodicResult, facts: PeriodicObservation
     ) -> tuple[PeriodicResult, PeriodicObservation]:
         """Pause, observe again and retry the failed actions. Keep only the problems found both
         times."""
         codes = {gap.code for gap in first.gaps}
-        pause = min(self.policy.stabilisation_seconds, _LONGEST_PAUSE)
+        pause = min(self.policy.stabilisation_seconds, _MAX_PAUSE_SECONDS)
         if MISROUTED in codes:  # a rollback may have started that isn't listed yet
-            pause = max(pause, APPEARS)
+            pause = max(pause, ROLLBACK_VISIBLE_SECONDS)
         self.clock.sleep(pause)
         try:
             facts = self.observe()
@@ -269,7 +282,7 @@ class PeriodicReconciler:
         done, messages = first.actions + second.actions, first.messages + second.messages
         return PeriodicResult(done, first.failed + second.failed, messages, lasting), facts
 
-    def _claim_notification(self, cause: str) -> bool:
+    def _record_notification(self, cause: str) -> bool:
         """Record that the message for ``cause`` is being sent, and return ``False`` if it already
         was."""
         try:
@@ -279,7 +292,7 @@ class PeriodicReconciler:
 
     def _renew_expiring_locks(self) -> None:
         """Renew the voters' locks if they're about to expire, ignoring a refusal from ECS."""
-        cluster = self.observer.observe(None)
+        cluster = self.observer.observe(deployment=None)
         if needs_renewal(cluster, self.policy):
             with contextlib.suppress(ChangeRefused):
                 self.locks.renew(cluster)
@@ -293,7 +306,7 @@ class PeriodicReconciler:
             self.locks.renew(facts.cluster)
         elif action is PeriodicAction.ANSWER:
             reason = "the handover ended without reporting a result"
-            failure = HookResult(HANDOVER_STAGE, False, reason)
+            failure = HookResult(HANDOVER_STAGE, passed=False, reason=reason)
             no_retries = RetryBudget(self.clock, self.clock.now())
             hook = HookInvocation(deployment, facts.unanswered_hook)
             send_result(hook, failure, self.answers, self.evidence, no_retries)

@@ -78,7 +78,11 @@ def conclude_handover(state: HandoverState) -> Conclusion:
 
 
 def build_hook_failure(conclusion: Conclusion, plan: HandoverStep) -> HookResult:
-    """Build the failed hook result that says why the handover ended and where the votes are."""
+    """Build the failed hook result that says why the handover ended and where the votes are.
+
+    If a stop reversed the handover (``plan.turned``), the failure is marked as a consequence, so
+    that it isn't reported as the rollback's cause.
+    """
     if conclusion.votes_are_on_blue:
         votes = "the blue tasks are the voters"
     else:

@@ -45,7 +45,7 @@ class PreDeploySteps:
         Raises ``PreDeployFailed`` for the first step that fails. ``Transient`` is only raised
         before the first step, so the state machine can retry it without repeating a step.
         """
-        self._require_command_states(state)
+        self._require_command_support(state)
         if state.pre_deploy_results is None:
             self._require_deployable(state)
         passed = state.passed_steps
@@ -67,14 +67,17 @@ class PreDeploySteps:
         self.ownership.end_steps(state)
         return passed | messages
 
-    def _require_command_states(self, state: DeployState) -> None:
-        """Raise ``DeploymentRefused`` if there are command steps that this execution can't run.
+    def _require_command_support(self, state: DeployState) -> None:
+        """Raise ``DeploymentRefused`` if this execution would skip a command step that a stack
+        update has added.
 
-        An execution that started before a stack update could skip a new command step. Only
-        executions of older state machines get this far without a claim.
+        ``command_step`` is missing if the request was validated before the update. ``claim.owns``
+        is false if the state machine is too old to take ownership of the service, and such a state
+        machine has no states for commands either.
         """
         has_commands = any(step.command for step in self.steps)
-        if has_commands and not (state.command_step and state.claim.owns):
+        can_run_commands = state.command_step and state.claim.owns
+        if has_commands and not can_run_commands:
             raise DeploymentRefused(
                 "a stack update added a pre-deploy command after this execution started. Deploy "
                 "again to run it"

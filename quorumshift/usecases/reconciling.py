@@ -43,7 +43,7 @@ class Reconciled:
     """The name of the execution that was started; empty: none is needed, or one runs already."""
     reason: str
     """Why it was started, or why not."""
-    alarming: bool = False
+    needs_alert: bool = False
     """Whether the operator must know the reason."""
     blocked: bool = False
     """Whether votes should move, and cannot."""
@@ -68,29 +68,38 @@ class Reconciler:
         """
         if self.bootstrapper:
             if bootstrap_problem := self.bootstrapper.ensure():
-                return Reconciled("", bootstrap_problem)
+                return Reconciled(started="", reason=bootstrap_problem)
             if not self.policy.reconcile:  # task events come only for the bootstrap
                 return Reconciled(
-                    "", "raft.reconcile is false, and the cluster is already bootstrapped"
+                    started="",
+                    reason="raft.reconcile is false, and the cluster is already bootstrapped",
                 )
         if active := self.handover.find_active_deployment():
-            return Reconciled("", votes_belong_to(active))
-        state = self.handover.observe(None)
+            return Reconciled(started="", reason=votes_belong_to(active))
+        state = self.handover.observe(deployment=None)
         if self.bootstrapper and (loss_reason := self.bootstrapper.report_loss(state.cluster)):
-            return Reconciled("", loss_reason)
+            return Reconciled(started="", reason=loss_reason)
         # Imported late: the watchdog and most periodic runs never plan.
         from quorumshift.domain.handover.iteration import next_iteration
 
         iteration = next_iteration(
-            state, Colour.BLUE, None, None, self.capabilities, self.policy, between_deployments=True
+            state,
+            Colour.BLUE,
+            last=None,
+            last_result=None,
+            capabilities=self.capabilities,
+            policy=self.policy,
+            between_deployments=True,
         )
         if iteration.decision is IterationDecision.DONE:
-            return Reconciled("", iteration.reason)
+            return Reconciled(started="", reason=iteration.reason)
         if iteration.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(state.cluster):
-            alarming = bool(list_voters_without_task(state.cluster) or state.cluster.unsupported)
-            return Reconciled("", iteration.reason, alarming=alarming, blocked=True)
+            needs_alert = bool(list_voters_without_task(state.cluster) or state.cluster.unsupported)
+            return Reconciled(
+                started="", reason=iteration.reason, needs_alert=needs_alert, blocked=True
+            )
         if self.handovers.running():
-            return Reconciled("", "another execution is already updating the voters")
+            return Reconciled(started="", reason="another execution is already updating the voters")
         has_problem = iteration.problem_since is not None
         cause = fingerprint(
             state.cluster, SAME_PROBLEM_SECONDS if has_problem else SAME_CAUSE_SECONDS

@@ -45,7 +45,7 @@ class QuorumRecovery:
     clock: Clock
     policy: Policy
     bootstrapper: Bootstrapper | None = None
-    chosen: str = ""
+    snapshot_location: str = ""
     """The location of the snapshot to restore; empty: the newest."""
 
     def plan(self) -> RecoveryPlan:
@@ -64,7 +64,7 @@ class QuorumRecovery:
     def _plan_once(self) -> RecoveryPlan:
         """Observe the cluster and plan its recovery. If every voter is lost, consider bootstrapping
         anew."""
-        cluster = self.observer.observe(None)
+        cluster = self.observer.observe(deployment=None)
         plan = self._plan_from_data(cluster)
         if self.bootstrapper is None or not plan.all_lost:
             return plan
@@ -82,9 +82,9 @@ class QuorumRecovery:
             return plan
         if not plan.all_lost:
             return replace(plan, can_be_saved=plan.decision is RecoveryDecision.RESTART)
-        if self.chosen:
+        if self.snapshot_location:
             by_location = {saved.location: saved for saved in self.snapshots.newest_first()}
-            return plan_restore(plan, cluster, data, by_location.get(self.chosen))
+            return plan_restore(plan, cluster, data, by_location.get(self.snapshot_location))
         return plan_restore(plan, cluster, data, self.snapshots.newest())
 
     def recover(self, way: str, seconds: float) -> Recovered:
@@ -132,7 +132,8 @@ class QuorumRecovery:
         deadline."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while not _is_only_voter(
-            retry_until(lambda: self.observer.observe(None), self.clock, deadline), plan.address
+            retry_until(lambda: self.observer.observe(deployment=None), self.clock, deadline),
+            plan.address,
         ):
             if self.clock.now() >= deadline:
                 raise Transient(
@@ -163,7 +164,7 @@ class Snapshots:
         The snapshot comes from the voter at ``address`` or, by default, from the leader, which has
         the latest data. Nothing is saved if this raises ``SnapshotFailed`` or ``Transient``.
         """
-        cluster = self.observer.observe(None)
+        cluster = self.observer.observe(deployment=None)
         if address:
             voter = next((node for node in cluster.voters if node.address == address), None)
             problem = f"{address} is not a voter in the Raft cluster"

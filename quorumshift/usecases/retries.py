@@ -25,7 +25,7 @@ RESERVE_SECONDS = 200.0
 IN_FLIGHT_SECONDS = 65.0
 """How long the function of ``CreateDeployment`` may still work after its execution was stopped: its
 last try, and none after it."""
-_DELIVERY_SECONDS = 45.0
+_NOTIFY_RETRY_SECONDS = 45.0
 """How long the last notification is retried. Its state is not retried for that."""
 PAUSE = 2.0
 """Seconds between two observations."""
@@ -125,7 +125,7 @@ def send_final_notification(outcome: Outcome, notifier: Notifier, clock: Clock) 
 
     This never raises. If sending fails, the error is added to the returned outcome.
     """
-    retries = RetryBudget(clock, clock.now() + _DELIVERY_SECONDS)
+    retries = RetryBudget(clock, clock.now() + _NOTIFY_RETRY_SECONDS)
     try:
         retries.call(partial(notifier.notify, outcome.notification))
     except Exception as error:  # noqa: BLE001 # the execution must still reach its end

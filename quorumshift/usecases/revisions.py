@@ -31,9 +31,9 @@ from quorumshift.usecases.stack_settings import (
     summarize_settings,
 )
 
-_MOST_NEWER = 10
+_MAX_NEWER_REVISIONS = 10
 """How many of the newer revisions are compared with the live one."""
-_MOST_REPLACED = 20
+_MAX_DEPLOYMENTS_SEARCHED = 20
 """How many deployments are searched for a replaced image, unless one was irreversible."""
 
 
@@ -44,25 +44,25 @@ class Choice:
     ``live``: ARN of the revision that serves.
     ``base``: ARN of the revision that is deployed, or copied.
     ``image``: the image to deploy.
-    ``copy``: a copy of ``base`` with ``image`` is deployed.
-    ``serves``: the digest that runs now, if the live revision names a tag.
-    ``moved``: the live revision is deployed again, but its tag names another image by now.
+    ``needs_copy``: a copy of ``base`` with ``image`` is deployed.
+    ``serving_digest``: the digest that runs now, if the live revision names a tag.
+    ``tag_moved``: the live revision is deployed again, but its tag names another image by now.
     ``as_served``: the image was chosen by the digest that served, and not by its tag.
     ``refusals``: why it must not be deployed.
     ``warnings``: where it may differ from what was meant.
-    ``sharing``: the names of the containers that get ``image``, if there are several.
+    ``image_containers``: the names of the containers that get ``image``, if there are several.
     """
 
     live: str
     base: str
     image: str
-    copy: bool = False
-    serves: str = ""
-    moved: bool = False
+    needs_copy: bool = False
+    serving_digest: str = ""
+    tag_moved: bool = False
     as_served: bool = False
     refusals: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-    sharing: tuple[str, ...] = ()
+    image_containers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +84,7 @@ class Revisions:
         stack = StackSettings(definitions, live)
         base, only_settings = self.choose_base(request, stack, has_image=request.has_image)
         choice = Choice(
-            live, base, definitions.image(base), serves=definitions.serving_digest(live)
+            live, base, definitions.image(base), serving_digest=definitions.serving_digest(live)
         )
         refusal = definitions.why_self_promoting(base)
         # Pending settings can be older than an irreversible deployment without undoing it.
@@ -93,17 +93,19 @@ class Revisions:
         if request.task_definition:
             choice = self._choose_containers(choice, request)
         if request.source and not built:
-            return replace(choice, image="", copy=True, refusals=(refusal,) if refusal else ())
+            return replace(
+                choice, image="", needs_copy=True, refusals=(refusal,) if refusal else ()
+            )
         if refusal:
             return replace(choice, refusals=(refusal,))
         if image:
             image = self.images.resolve(image)
-            choice = replace(choice, image=image, copy=image != choice.image)
+            choice = replace(choice, image=image, needs_copy=image != choice.image)
         elif only_settings:
             choice = self._keep_serving_image(choice)
         else:
             choice = self._use_revision_image(choice, request, stack)
-        if choice.moved and request.initiator == SCHEDULE:
+        if choice.tag_moved and request.initiator == SCHEDULE:
             refusal = (
                 f"{choice.image} now points to a different image, so the scheduled canary would "
                 "roll out an image that has never been deployed. Deploy that image with "
@@ -112,7 +114,7 @@ class Revisions:
             return replace(choice, refusals=(refusal,))
         warnings = [*choice.warnings]
         if not definitions.is_active(base):
-            choice = replace(choice, copy=True)
+            choice = replace(choice, needs_copy=True)
             warnings.append(
                 f"{_shorten_arn(base)} was deregistered, so this deployment uses a copy of it"
             )
@@ -124,11 +126,17 @@ class Revisions:
 
     def render(self, choice: Choice, image: str) -> dict[str, Any]:
         """Return the contents of the chosen revision, with ``image`` as the new image."""
-        return set_image(self.definitions.contents(choice.base, image), choice.sharing, image)
+        return set_image(
+            self.definitions.contents(choice.base, image), choice.image_containers, image
+        )
 
     def _choose_containers(self, choice: Choice, request: Request) -> Choice:
         """Choose the containers that get the new image. Raises ``InvalidRequest`` if a container
-        would be left without an image."""
+        would be left without an image.
+
+        Sidecars that share the service's image get it too, if the request asks for that or the
+        revision was registered with the ``PENDING_IMAGE`` placeholder.
+        """
         contents = self.definitions.contents(choice.base)
         pending = find_containers(contents, PENDING_IMAGE)
         if pending and choice.image != PENDING_IMAGE:
@@ -143,13 +151,13 @@ class Revisions:
             )
         names = find_containers(contents, choice.image)
         if len(names) > 1 and (pending or request.update_sidecars):
-            return replace(choice, sharing=names)
+            return replace(choice, image_containers=names)
         return choice
 
     def warn_of_newer_revision(self, live: str) -> list[str]:
         """Return a warning if the deployment leaves out a newer revision that changes more than the
         image, such as one registered by Terraform or CloudFormation."""
-        for newer in self.definitions.newer_than(live)[:_MOST_NEWER]:
+        for newer in self.definitions.newer_than(live)[:_MAX_NEWER_REVISIONS]:
             if settings := list_changed_settings(self.definitions, live, newer):
                 number = revision_number(newer)
                 if self.definitions.original_number(number) != number:
@@ -183,10 +191,14 @@ class Revisions:
 
     def check_replaced_image(self, choice: Choice) -> Choice:
         """Add a warning if the choice returns to an image that an earlier deployment replaced, or a
-        refusal if an irreversible deployment has happened since."""
+        refusal if an irreversible deployment has happened since.
+
+        In the history, ``over`` is the revision that a deployment replaced, and ``was`` is its
+        digest.
+        """
         history = self.definitions.history()
         if not any(deployment.irreversible for deployment in history):
-            history = history[:_MOST_REPLACED]
+            history = history[:_MAX_DEPLOYMENTS_SEARCHED]
         if not history:
             return choice
         image = choice.image
@@ -205,7 +217,7 @@ class Revisions:
                 return digest == digest_of(image)
             return named == choice.image
 
-        if ran_image(revision_number(choice.live), choice.serves):
+        if ran_image(revision_number(choice.live), choice.serving_digest):
             return choice
         family = _shorten_arn(choice.live).rpartition(":")[0]
         irreversible = None
@@ -266,10 +278,10 @@ class Revisions:
     def _keep_serving_image(self, choice: Choice) -> Choice:
         """Keep the image that the tasks run now, even if its tag has moved."""
         image = self.definitions.image(choice.live)
-        if choice.serves and not self._still_points_to(image, choice.serves):
-            image = f"{image}@{choice.serves}"
+        if choice.serving_digest and not self._still_points_to(image, choice.serving_digest):
+            image = f"{image}@{choice.serving_digest}"
         self.images.check(image)
-        return replace(choice, image=image, copy=image != choice.image)
+        return replace(choice, image=image, needs_copy=image != choice.image)
 
     def _use_revision_image(self, choice: Choice, request: Request, stack: StackSettings) -> Choice:
         """Choose the image in the revision itself or, for a rollback, the digest that it originally
@@ -293,7 +305,9 @@ class Revisions:
         self.images.check(choice.image)
         is_redeployment = choice.base == choice.live
         served_digest = (
-            choice.serves if is_redeployment else self.definitions.served_digest(choice.base)
+            choice.serving_digest
+            if is_redeployment
+            else self.definitions.served_digest(choice.base)
         )
         can_compare = served_digest and self.images.can_look_up(choice.image)
         if not can_compare or self.images.runs(choice.image, served_digest):
@@ -303,7 +317,7 @@ class Revisions:
             f"{served_digest}, but this deployment uses "
             f"{digest_of(self.images.resolve(with_tag(choice.image)))}"
         )
-        return replace(choice, moved=is_redeployment, warnings=(warning,))
+        return replace(choice, tag_moved=is_redeployment, warnings=(warning,))
 
     def _use_served_digest(self, choice: Choice) -> Choice:
         """Roll back to the digest that the revision ran, wherever its tag points now."""
@@ -314,7 +328,7 @@ class Revisions:
             return replace(choice, refusals=(refusal,))
         if not self.images.can_look_up(choice.image):
             self.images.check(image := f"{choice.image}@{served_digest}")
-            return replace(choice, image=image, copy=True, as_served=True)
+            return replace(choice, image=image, needs_copy=True, as_served=True)
         if self._still_points_to(choice.image, served_digest):
             return replace(choice, as_served=choice.base != choice.live)
         try:
@@ -328,7 +342,7 @@ class Revisions:
             f"{choice.image} no longer points to the image that {_shorten_arn(choice.base)} ran, "
             "so this deployment uses a copy of the revision pinned to the original digest"
         )
-        return replace(choice, image=image, copy=True, as_served=True, warnings=(warning,))
+        return replace(choice, image=image, needs_copy=True, as_served=True, warnings=(warning,))
 
     def _still_points_to(self, image: str, digest: str) -> bool:
         """Return whether the image's tag still exists and points to ``digest``."""
@@ -348,7 +362,7 @@ class Revisions:
         if choice.base == choice.live:
             return choice
         unknown = f"no image digest was recorded for {_shorten_arn(choice.base)}"
-        serving_digest = choice.serves or digest_of(self.definitions.image(choice.live))
+        serving_digest = choice.serving_digest or digest_of(self.definitions.image(choice.live))
         if not serving_digest or not self.images.runs(choice.image, serving_digest):
             warning = (
                 f"{unknown}, so this deployment uses the image that {choice.image} currently "
@@ -379,14 +393,14 @@ def register_revision(
     if request.has_image and not (request.task_definition or request.apply_settings):
         warnings += revisions.warn_of_newer_revision(choice.live)
     arn, is_new = choice.base, False
-    if choice.copy and choice.sharing:
+    if choice.needs_copy and choice.image_containers:
         contents = revisions.render(choice, choice.image)
         arn = revisions.definitions.with_contents(choice.base, contents)
         is_new = True
-    elif choice.copy:
+    elif choice.needs_copy:
         arn, is_new = revisions.definitions.with_image(choice.image, choice.base)
     change = {"from": choice.live, "to": arn, "image": choice.image, "registered": is_new}
-    optional = {"serves": choice.serves, "moved": choice.moved, "warnings": warnings}
+    optional = {"serves": choice.serving_digest, "moved": choice.tag_moved, "warnings": warnings}
     return change | {key: value for key, value in optional.items() if value}
 
 

@@ -15,7 +15,7 @@ from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
 
-_CONSISTENT_SECONDS = 20
+_API_DELAY_SECONDS = 20
 """How long to wait for the load balancer's eventually consistent API to show the last shift."""
 _POLL_SECONDS = 5
 
@@ -53,7 +53,7 @@ class ShiftCheck:
 
         Raises ``Transient``.
         """
-        deadline = self.clock.now() + _CONSISTENT_SECONDS
+        deadline = self.clock.now() + _API_DELAY_SECONDS
         while True:
             try:
                 problem = find_unshifted_traffic(self.read_routings(), self.read_green_groups())

@@ -17,9 +17,9 @@ from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import TaskDefinitions
 
 APPLY_COMMAND = "quorumshift deploy --apply-settings"
-_MOST_SEARCHED = 20
+_MAX_REVISIONS_SEARCHED = 20
 """How many revisions are searched for pending settings. Each one costs an API call."""
-_MOST_NAMED = 4
+_MAX_SETTINGS_LISTED = 4
 
 
 @dataclass(frozen=True)
@@ -31,7 +31,8 @@ class StackSettings:
 
     @cached_property
     def served(self) -> set[int]:
-        """The numbers of the revisions that are known to have served."""
+        """The numbers of the revisions known to have served: the current one, and each that a past
+        deployment installed or replaced (``over``)."""
         history = self.definitions.history()
         numbers = [number for deployed in history for number in (deployed.revision, deployed.over)]
         return {revision_number(self.live), *filter(None, numbers)}
@@ -63,8 +64,13 @@ class StackSettings:
         return found_other_tag
 
     def describe_pending(self) -> str:
-        """Describe the pending settings and how to apply them, or return an empty string."""
-        latest = self.find_latest(_MOST_SEARCHED)
+        """Describe the task settings that a stack update changed but the serving (``live``)
+        revision lacks, and how to apply them. Return an empty string if there are none.
+
+        Settings that were deployed and later replaced aren't pending. A different image counts only
+        if the stack's ``image_tag`` was changed.
+        """
+        latest = self.find_latest(limit=_MAX_REVISIONS_SEARCHED)
         if latest is None or latest.arn == self.live:
             return ""
         settings = list_changed_settings(self.definitions, self.live, latest.arn)
@@ -98,12 +104,13 @@ class StackSettings:
 
 
 def list_changed_settings(definitions: TaskDefinitions, before: str, after: str) -> list[str]:
-    """List where two revisions differ, apart from the service's image."""
+    """List where two revisions differ. Both get a placeholder for the service's image, so that it's
+    ignored."""
     contents = (definitions.contents(revision, "-") for revision in (before, after))
     return [change.what for change in changes(*contents)]
 
 
 def summarize_settings(settings: list[str]) -> str:
     """List the first few changed settings, and count the rest."""
-    more = len(settings) - _MOST_NAMED
-    return comma_list(settings[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
+    more = len(settings) - _MAX_SETTINGS_LISTED
+    return comma_list(settings[:_MAX_SETTINGS_LISTED]) + (f" and {more} more" if more > 0 else "")

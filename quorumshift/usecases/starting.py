@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.approval import must_go_on
-from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS, ROOM_SECONDS
+from quorumshift.domain.deployment.budgets import (
+    LONGEST_EXECUTION_SECONDS,
+    PREEMPTION_TIMEOUT_SECONDS,
+)
 from quorumshift.domain.deployment.marks import DEGRADED_ROLLBACK
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import DeploymentActive, Transient
@@ -85,7 +89,7 @@ class Preemption:
     ``decision``: what to do next.
     ``reason``: why, for the operator.
     ``waited``: the seconds that the state machine has waited, including the next pause.
-    ``followed``: how many of them were spent on that deployment's rollback.
+    ``rollback_waited``: how many of them were spent on that deployment's rollback.
     ``deployment``: its id; empty if none was running.
     ``stopped``: whether this execution stopped it.
     """
@@ -93,7 +97,7 @@ class Preemption:
     decision: PreemptionDecision
     reason: str = ""
     waited: int = 0
-    followed: int = 0
+    rollback_waited: int = field(default=0, metadata=stored_as("followed"))
     deployment: str = ""
     stopped: bool = False
 
@@ -117,7 +121,7 @@ class Preemptor:
         ``stop_record`` explains the stop in its evidence log.
 
         Raises ``RollbackFailed`` if its rollback needs the operator, and ``DeploymentActive`` after
-        ``ROOM_SECONDS``.
+        ``PREEMPTION_TIMEOUT_SECONDS``.
         """
         previous = last or Preemption(PreemptionDecision.WAIT)
         try:
@@ -127,11 +131,11 @@ class Preemptor:
         if preemption.decision is PreemptionDecision.FREE:
             return preemption
         preemption = replace(preemption, waited=previous.waited + poll_seconds)
-        if preemption.waited > ROOM_SECONDS:
+        if preemption.waited > PREEMPTION_TIMEOUT_SECONDS:
             raise DeploymentActive(
-                f"timed out after {ROOM_SECONDS // 60} minutes waiting for another deployment: "
-                f"{preemption.reason}. Wait for it to finish (check `quorumshift status`), then "
-                "deploy again"
+                f"timed out after {PREEMPTION_TIMEOUT_SECONDS // 60} minutes waiting for another "
+                f"deployment: {preemption.reason}. Wait for it to finish (check `quorumshift "
+                "status`), then deploy again"
             )
         return preemption
 
@@ -199,7 +203,10 @@ class Preemptor:
         )
 
     def _is_rollback_pending(self, deployment_id: str) -> bool:
-        """Whether the deployment failed or was stopped, and its rollback has not started yet."""
+        """Whether the deployment failed or was stopped, and its rollback has not started yet.
+
+        If no green task is left, there's nothing to roll back.
+        """
         deployment = self.monitor.deployments.describe(deployment_id)
         if (
             deployment.progress is Progress.SUCCEEDED
@@ -214,18 +221,21 @@ class Preemptor:
 
     def _poll_rollback(self, preemption: Preemption, poll_seconds: int) -> Preemption:
         """Poll the other deployment's rollback. The service is free once that and its handover have
-        ended."""
+        ended.
+
+        ``DONE`` means that the rollback has finished. ``SUCCEEDED`` means that the deployment
+        itself succeeded before our stop took effect. With ``allows_degraded``, a note in the
+        evidence log tells the rollback not to wait for missing old nodes.
+        """
         other = preemption.deployment
         if self.allows_degraded and not self._is_recorded(other, DEGRADED_ROLLBACK):
             self._record_reason(other, DEGRADED_ROLLBACK)
-        last_status = RollbackStatus(
-            RollbackDecision.WAIT, "", preemption.followed, None, None, None
-        )
+        last_status = RollbackStatus.waiting(preemption.rollback_waited)
         rollback = self.monitor.poll_rollback(
-            other, last_status, PollIntervals(poll_seconds, ROOM_SECONDS)
+            other, last_status, PollIntervals(poll_seconds, PREEMPTION_TIMEOUT_SECONDS)
         )
-        preemption = replace(preemption, followed=rollback.waited, reason=rollback.reason)
-        if rollback.decision is RollbackDecision.SUCCEEDED:  # in the moment of the stop
+        preemption = replace(preemption, rollback_waited=rollback.waited, reason=rollback.reason)
+        if rollback.decision is RollbackDecision.SUCCEEDED:
             preemption = replace(preemption, stopped=False)
         elif rollback.decision is not RollbackDecision.DONE:
             return preemption

@@ -12,7 +12,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.budgets import (
     EVENTS_PER_POLL,
     EVENTS_PER_RETRIED_POLL,
-    ROOM_SECONDS,
+    PREEMPTION_TIMEOUT_SECONDS,
     list_pre_deploy_loops,
     no_failed_polls,
     pace,
@@ -117,7 +117,7 @@ class RequestValidator:
         if self._has_pre_deploy_steps(request):
             loops += list_pre_deploy_loops(list_command_timeouts(self.settings.checks))
         if request.when_busy == REPLACE:
-            loops.append((ROOM_SECONDS, EVENTS_PER_RETRIED_POLL))
+            loops.append((PREEMPTION_TIMEOUT_SECONDS, EVENTS_PER_RETRIED_POLL))
         if request.source:
             loops.append((BUILD_DEADLINE_SECONDS, EVENTS_PER_RETRIED_POLL))
         poll_seconds = pace(self.settings.poll_seconds, loops)

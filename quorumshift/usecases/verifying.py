@@ -14,7 +14,7 @@ from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Deploymen
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
 
-_FAILED = "the Raft health check failed"
+_FAILURE_MESSAGE = "the Raft health check failed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ class RaftVerifier:
         """
         health = self.observer.wait_until_whole(None, self.observer.compare)
         try:
-            return require_healthy(health, _FAILED)
+            return require_healthy(health, _FAILURE_MESSAGE)
         except (ClusterUnsafe, ClusterUnsettled) as error:
             active = self.find_active_deployment()
             if active is not None:
@@ -66,5 +66,5 @@ class RaftVerifier:
                     f"{str(error).rstrip('.')}. Wait for it to finish or stop it, then deploy again"
                 ) from error
             if self.is_blue_green:  # raise the same error with advice added
-                require_healthy(self.observer.advise(health), _FAILED)
+                require_healthy(self.observer.advise(health), _FAILURE_MESSAGE)
             raise

@@ -24,7 +24,7 @@ from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.ports.tasks import TaskProtection
 from quorumshift.usecases.observer import Observer
 
-_MOST_STEPS = 6
+_MAX_LOCK_STEPS = 6
 """How many steps are done to lock a quorum. A release, a lock and a renewal are three; tasks may
 change meanwhile, so it may take twice as many."""
 
@@ -44,7 +44,7 @@ class VoteLocks:
         that, and ``Transient`` if the membership is unknown.
         """
         cluster = self._observer.observe(deployment)
-        for _ in range(_MOST_STEPS):
+        for _ in range(_MAX_LOCK_STEPS):
             step = quorum_lock_step(cluster, self._policy)
             if step is None:
                 break
@@ -94,7 +94,7 @@ class VoteLocks:
         A handover may have removed a task's vote and then its lock since the observation. A
         handover that removes a vote later sees the lock and releases it itself.
         """
-        cluster = self._observer.observe(None)
+        cluster = self._observer.observe(deployment=None)
         if cluster.membership_unknown:
             return
         former_voters = set(tasks) - {node.task for node in cluster.voters}

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 _ATTEMPT_MINUTES = 12
 """How long each attempt of a hook waits for AWS."""
 _FAILED, _ABORTED = "FAILED", "ABORTED"
-_ENDED = {_ABORTED: "was aborted", "TIMED_OUT": "timed out"}
+_TEXT_BY_STATUS = {_ABORTED: "was aborted", "TIMED_OUT": "timed out"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,13 +62,16 @@ class EndedExecution:
 
 
 def build_crash_result(function: str, error: str, message: str, attempts: int | None) -> HookResult:
-    """Build the failed result of a hook whose ``function`` ended with ``error``."""
+    """Build the failed result of a hook whose ``function`` ended with ``error``.
+
+    After an AWS outage it's marked ``unmade``: the check never ran, so green isn't to blame.
+    """
     stage = next((name for name in HOOKS if function.endswith("-" + kebab(name))), function)
     reason = f"{function} failed without reporting a result ({error}: {message})"
     if is_transient := error == Transient.__name__:
         waited = f"{attempts or 'all'} attempts of {_ATTEMPT_MINUTES} minutes each"
         reason = f"AWS did not respond after {waited}: {without_retry_hint(message)}"
-    return HookResult(stage, False, reason.rstrip(": "), unmade=is_transient)
+    return HookResult(stage, passed=False, reason=reason.rstrip(": "), unmade=is_transient)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,14 +109,17 @@ class Watchdog:
         reason = f"the handover execution was interrupted ({ended.status})"
         if ended.status == _FAILED:  # the operator reads this if the handover logged no reason
             reason = f"the handover failed with {ended.error.name}: {ended.error.message}"
-        respond(hook, HookResult(HANDOVER_STAGE, False, reason))
+        respond(hook, HookResult(HANDOVER_STAGE, passed=False, reason=reason))
         return {"answered": hook.deployment, "fate": decision.value, "reason": reason}
 
     def after_deploy(
         self, ended: EndedExecution, finalizer: Finalizer, meter: TrafficMeter
     ) -> dict[str, str | bool]:
         """Clean up after a deploy execution that failed, timed out or was aborted: stop its
-        deployment, move the votes back to blue, and notify the operator."""
+        deployment, move the votes back to blue, and notify the operator.
+
+        ``touched`` in the result says whether there was a deployment to clean up.
+        """
         since = datetime.fromtimestamp(ended.started, UTC).isoformat()
         if ended.status == _FAILED:
             deployment = self.deployments.of_execution(ended.arn, since)
@@ -132,7 +138,7 @@ class Watchdog:
         if ended.status == _FAILED:  # its last state has already reported the cause
             self.notifier.notify(cleaned_up(self.settings.service, ended.arn, status_text))
             return {"touched": result.touched, "cause": status_text}
-        cause = f"the execution {_ENDED[ended.status]} before it could clean up"
+        cause = f"the execution {_TEXT_BY_STATUS[ended.status]} before it could clean up"
         state = DeployState(
             data=self._parse_execution_input(ended),
             failure=CaughtError(ended.status, cause),

@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.approval import must_go_on
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.budgets import MOST_EARLY
+from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS
 from quorumshift.domain.deployment.checks import BETWEEN_STEPS, is_due
 from quorumshift.domain.deployment.poll import DeploymentDecision, DeploymentObservation, interpret
 from quorumshift.domain.deployment.progress import (
@@ -25,7 +25,7 @@ from quorumshift.domain.deployment.progress import (
 )
 from quorumshift.domain.errors import CannotRollBack, ChangeRefused, RollbackFailed, Transient
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.handover.locks import RENEWED_TIMES, protected_by_others
+from quorumshift.domain.handover.locks import RENEWALS_PER_LOCK, protected_by_others
 from quorumshift.domain.recovery.rollback import (
     RollbackAssessment,
     RollbackDecision,
@@ -41,7 +41,7 @@ from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
 from quorumshift.usecases.retries import describe_with_superseded_reason
 from quorumshift.usecases.vote_locks import VoteLocks
 
-REASON_SECONDS = 5
+LOG_DELAY_SECONDS = 5
 """How long to wait for a failed hook's reason: the deployment's end is visible before the log."""
 
 
@@ -53,7 +53,7 @@ class PollIntervals:
     """The length of one wait, unless an event ends it."""
     deadline_seconds: int
     """The limit for all waits together."""
-    saved: int = 0
+    seconds_saved: int = 0
     """By how many seconds an event shortened the last wait."""
 
     @classmethod
@@ -65,12 +65,12 @@ class PollIntervals:
         """Return the previous poll's result with the time since then added to ``waited``.
 
         ``missed`` is the total number of failed polls, each of which cost another interval. Time
-        saved by waking up early is subtracted, for at most ``MOST_EARLY`` polls.
+        saved by waking up early is subtracted, for at most ``MAX_EARLY_POLLS`` polls.
         """
         waits = 1 + missed - previous.missed
-        saved = self.saved if previous.early < MOST_EARLY else 0
-        waited = previous.waited + self.poll_seconds * waits - saved
-        early_polls = previous.early + 1 if saved else previous.early
+        seconds_saved = self.seconds_saved if previous.early < MAX_EARLY_POLLS else 0
+        waited = previous.waited + self.poll_seconds * waits - seconds_saved
+        early_polls = previous.early + 1 if seconds_saved else previous.early
         return replace(previous, waited=waited, missed=missed, early=early_polls)
 
 
@@ -95,26 +95,38 @@ class RollbackStatus:
     early: int = 0
     """How many polls an event has brought forward."""
 
+    @classmethod
+    def waiting(cls, seconds: int = 0) -> RollbackStatus:
+        """Return a status without observations, for a rollback that was awaited for this long."""
+        return cls(
+            RollbackDecision.WAIT,
+            reason="",
+            waited=seconds,
+            undo=None,
+            deployment=None,
+            cluster=None,
+        )
+
 
 _Poll = TypeVar("_Poll", DeploymentObservation, RollbackStatus)
 
 
 @dataclass(frozen=True, slots=True)
 class DeploymentMonitor:
-    """Observes a deployment and its rollback. ``own``: the team's own checks, unless a hook runs
-    them between two traffic steps. ``analyzer``: its metric checks. ``allows_degraded``:
+    """Observes a deployment and its rollback. ``custom_checks``: the team's own checks, unless a
+    hook runs them between two traffic steps. ``analyzer``: its metric checks. ``allows_degraded``:
     the polled deployment was requested with ``allowDegraded``."""
 
     observer: Observer
     locks: VoteLocks
     deployments: Deployments
-    green: TaskDiscovery
+    green_tasks: TaskDiscovery
     alarms: AlarmReader
     evidence: Evidence
     handovers: Handovers
     clock: Clock
     policy: Policy
-    own: OwnChecks | None = None
+    custom_checks: OwnChecks | None = None
     analyzer: MetricAnalyzer | None = None
     allows_degraded: bool = False
 
@@ -131,10 +143,10 @@ class DeploymentMonitor:
         returned in the observation's ``unseen`` field.
         """
         baseline = previous or DeploymentObservation(
-            self.clock.now(),
-            0,
-            intervals.deadline_seconds,
-            Deployment(deployment, Progress.RUNNING),
+            at=self.clock.now(),
+            waited=0,
+            deadline=intervals.deadline_seconds,
+            deployment=Deployment(deployment, Progress.RUNNING),
         )
         timed = replace(intervals.add_elapsed_time(baseline, missed), unseen="")
         try:
@@ -164,7 +176,7 @@ class DeploymentMonitor:
         rollback aren't mistaken for its cause. Hook results are read after it, so a failed
         deployment comes with its reason.
         """
-        failures = self.green.failures(deployment)
+        failures = self.green_tasks.failures(deployment)
         details = self.deployments.describe(deployment)
         cluster = self.observer.observe(deployment)
         policy = relax_for_old_nodes(cluster, self.policy) if self.allows_degraded else self.policy
@@ -182,7 +194,7 @@ class DeploymentMonitor:
     def _read_hook_results(self, deployment: Deployment) -> tuple[HookResult, ...]:
         """Read the hook results, and wait briefly for the failure that ended the deployment."""
         checks = self.evidence.read(deployment.id)
-        for _ in range(REASON_SECONDS if deployment.ended_by is EndedBy.CHECK else 0):
+        for _ in range(LOG_DELAY_SECONDS if deployment.ended_by is EndedBy.CHECK else 0):
             if any(check.refused for check in checks):
                 break
             self.clock.sleep(1)
@@ -198,13 +210,15 @@ class DeploymentMonitor:
         ``previous_results`` come from the last poll, because the evidence log may not show them
         yet.
         """
-        if self.own is None:
+        if self.custom_checks is None:
             return observation
         step_results = [check for check in previous_results if check.name == BETWEEN_STEPS]
         results = answers_that_count((*observation.checks, *step_results))
         if not is_due(observation.deployment, results):
             return replace(observation, checks=results)
-        result = self.own.ask(observation.deployment, HookResult(BETWEEN_STEPS, True, ""))
+        result = self.custom_checks.ask(
+            observation.deployment, HookResult(BETWEEN_STEPS, passed=True, reason="")
+        )
         try:
             self.evidence.write(observation.deployment.id, result)
         except Transient as error:  # the observation keeps it too
@@ -227,7 +241,7 @@ class DeploymentMonitor:
 
         Raises ``RollbackFailed`` or ``CannotRollBack`` if the operator must act.
         """
-        previous = last or RollbackStatus(RollbackDecision.WAIT, "", 0, None, None, None)
+        previous = last or RollbackStatus.waiting()
         status = intervals.add_elapsed_time(previous, missed)
         try:
             return self._advance_rollback(deployment, status, intervals)
@@ -285,7 +299,7 @@ class DeploymentMonitor:
         handing_over = observation.deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
         if not has_locked or handing_over or observation.cluster is None:
             return observation
-        renewal_seconds = max(1, self.policy.lock_minutes * 60 // RENEWED_TIMES)
+        renewal_seconds = max(1, self.policy.lock_minutes * 60 // RENEWALS_PER_LOCK)
         try:
             self.locks.step_towards_quorum(observation.cluster)
             if observation.waited - observation.renewed >= renewal_seconds:

@@ -34,10 +34,15 @@ def build_hook_handler(
                 if deployment.undoes
                 else "creates the service"
             )
-            return HookResult(stage, True, f"checks were skipped because this deployment {purpose}")
+            return HookResult(
+                stage, passed=True, reason=f"checks were skipped because this deployment {purpose}"
+            )
         if deployment.progress is not Progress.RUNNING:  # the engine invoked the hook late
             return HookResult(
-                stage, False, f"{WAS_STOPPED}, so the checks were skipped", consequence=True
+                stage,
+                passed=False,
+                reason=f"{WAS_STOPPED}, so the checks were skipped",
+                consequence=True,
             )
         if deployment.allows_degraded:
             invocation = replace(invocation, allows_degraded=True)
@@ -45,7 +50,12 @@ def build_hook_handler(
 
     def log_failure(deployment: str, reason: str) -> None:
         """Write the reason for this hook's failure to the evidence log."""
-        record_result(deployment, HookResult(stage, False, reason), evidence, retry_budget(None))
+        record_result(
+            deployment,
+            HookResult(stage, passed=False, reason=reason),
+            evidence,
+            retry_budget(context=None),
+        )
 
     @answers_ping
     def handler(event: dict[str, Any], context: object) -> dict[str, Any]:

@@ -19,7 +19,7 @@ def _start_handover(app: Wiring, invocation: HookInvocation) -> HookResult | Non
     Returns a failed result if it can't start, or ``None`` if the hook will get its result later.
     """
     if problem := app.find_unshifted_traffic(invocation.deployment):
-        return HookResult("AfterAllowTraffic", False, problem)
+        return HookResult("AfterAllowTraffic", passed=False, reason=problem)
     deployment = app.deployments.describe(invocation.deployment)
     if not app.votes_may_move(deployment):
         raise Transient("the metric checks have not yet passed with all traffic on green")
@@ -28,7 +28,7 @@ def _start_handover(app: Wiring, invocation: HookInvocation) -> HookResult | Non
     if app.handovers.start(invocation.deployment, invocation.execution, Colour.GREEN):
         return None
     reason = "another invocation of this hook has already started a handover"
-    return HookResult("AfterAllowTraffic", False, reason)
+    return HookResult("AfterAllowTraffic", passed=False, reason=reason)
 
 
 handler = build_hook_handler("AfterAllowTraffic", _start_handover)

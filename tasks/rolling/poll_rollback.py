@@ -17,7 +17,7 @@ from quorumshift.usecases.watching import RollbackStatus
 from tasks.rolling.wiring import advance_deployment, deployments
 from tasks.wiring import answers_ping, wiring
 
-_SWAPPED = {Colour.BLUE: Colour.GREEN, Colour.GREEN: Colour.BLUE, Colour.NONE: Colour.NONE}
+_OPPOSITE_COLOUR = {Colour.BLUE: Colour.GREEN, Colour.GREEN: Colour.BLUE, Colour.NONE: Colour.NONE}
 """In a report, blue is the revision from before."""
 
 
@@ -27,12 +27,22 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
     There's nothing to roll back if a later deployment has replaced this one. Raises
     ``RollbackFailed`` and ``DeploymentHeld``.
+
+    The colours are swapped, because the guard calls its target green, whereas a report always calls
+    the old revision blue.
     """
     state = DeployState.read(event)
     deployment_id = state.deployment.id
     deployment_poll = state.optional(Poll, "observation")
     if deployment_poll and deployment_poll.deployment.replaced_by:
-        done = RollbackStatus(RollbackDecision.DONE, "", 0, None, deployment_poll.deployment, None)
+        done = RollbackStatus(
+            RollbackDecision.DONE,
+            reason="",
+            waited=0,
+            undo=None,
+            deployment=deployment_poll.deployment,
+            cluster=None,
+        )
         return dict(to_json(done))
     previous = Poll.first(
         deployment_id, wiring().clock.now(), state.timing.deadline_seconds, Phase.ROLLING_BACK
@@ -43,7 +53,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     hold_if_stuck(deployments(state), poll)
     cluster = poll.cluster
     if cluster:
-        nodes = (replace(node, colour=_SWAPPED[node.colour]) for node in cluster.nodes)
+        nodes = (replace(node, colour=_OPPOSITE_COLOUR[node.colour]) for node in cluster.nodes)
         cluster = replace(cluster, nodes=tuple(nodes))
     status = RollbackStatus(
         RollbackDecision.WAIT if poll.meaning in (None, WAIT) else RollbackDecision.DONE,

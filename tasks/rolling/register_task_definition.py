@@ -6,19 +6,22 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.guard.registering import Registrar
-from tasks.register_task_definition import handler as register
+from tasks.register_task_definition import handler as register_for_one_service
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Choose the revisions to deploy, and return the first service's for ``$.revision``.
+    """Choose the revision to deploy to each of the cluster's ECS services, and return the change
+    for ``$.revision``.
 
-    Raises ``DeploymentRefused`` if ECS can't replace one node at a time.
+    A cluster may have one service per node. The handler that all engines share registers the first
+    service's revision, and ``Registrar`` derives the others from it. Raises ``DeploymentRefused``
+    if ECS can't replace one node at a time.
     """
     state = DeployState.read(event)
     registrar = Registrar(deployments(state), wiring().definitions)
     return registrar.revision_for(
-        state, lambda request: register({**event, "request": request}, context)
+        state, lambda request: register_for_one_service({**event, "request": request}, context)
     )

@@ -9,7 +9,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.observing import REFUSAL
 from quorumshift.guard.decisions.requests import FOLLOW, is_automatic, translate
 from tasks.rolling.wiring import deployments
-from tasks.validate_request import handler as validate
+from tasks.validate_request import handler as validate_common_fields
 from tasks.wiring import answers_ping, wiring
 
 
@@ -26,7 +26,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     restartable = settings.ecs_services if settings.pooled else settings.services
     automatic = is_automatic(DeployState.read(event))
     request = translate(event.get("input"), settings.ecs_services, restartable, automatic=automatic)
-    data = request.complete(validate({**event, "input": request.given}, context))
+    data = request.complete(validate_common_fields({**event, "input": request.given}, context))
     if "allowDegraded" in data["request"]:
         raise InvalidRequest(f"allowDegraded: {wiring().engine.refusals['--allow-degraded']}")
     if "source" in data["request"]:  # without a build project, no StartBuild exists to reject it

@@ -65,4 +65,8 @@ def _report_data_comparison(state: DeployState) -> tuple[HookResult, ...]:
     made one."""
     poll = state.optional(Poll, "observation")
     compared = poll.memory.copies if poll and poll.phase is Phase.DEPLOYED else None
-    return (HookResult("Copies of the data", True, compared.result.sentence),) if compared else ()
+    return (
+        (HookResult("Copies of the data", passed=True, reason=compared.result.sentence),)
+        if compared
+        else ()
+    )

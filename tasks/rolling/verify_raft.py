@@ -10,7 +10,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.guard.decisions.advice import takes_a_fix
 from quorumshift.guard.starting import is_repair
 from tasks.rolling.wiring import deployments, observe_cluster
-from tasks.verify_raft import handler as verify
+from tasks.verify_raft import handler as wait_until_healthy
 from tasks.wiring import answers_ping
 
 
@@ -30,4 +30,4 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         return dict(to_json(facts.verdict))
     if facts.known and facts.observation.unsupported:
         raise ClusterUnsafe(f"the Raft check failed: {facts.verdict.sentence}")
-    return verify(event, context)
+    return wait_until_healthy(event, context)

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any
 
 from quorumshift.domain.deployment.strategy import stages_of_hooks
-from quorumshift.engines.ecs.hook_call import FOR
+from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY
 from quorumshift.names import HOOKS, kebab
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM, when
@@ -130,7 +130,7 @@ class OwnDeployments(Engine):
         self.configuration = deploymentConfiguration
         number = len(self._own) + 1
         told = (one.get("hookDetails") or {} for one in deploymentConfiguration["lifecycleHooks"])
-        purpose = next((str(each[FOR]) for each in told if FOR in each), "")
+        purpose = next((str(each[DESCRIPTION_KEY]) for each in told if DESCRIPTION_KEY in each), "")
         made = ServiceDeployment(f"d-{number:09}", purpose, taskDefinition, self._hub.now)
         made.revision_id = f"ecs-svc/r{number}"
         made.source = self._service.primary

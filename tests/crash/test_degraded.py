@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.engines.ecs.listed import OWN_SECONDS, ListedDeployments
+from quorumshift.engines.ecs.listed import MAX_MARK_AGE_SECONDS, ListedDeployments
 from tasks.rolling.validate_request import handler as validate
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.degraded import DEGRADED_ENGINES, FIX
@@ -20,7 +20,9 @@ def test_random_faults_on_a_degraded_cluster_break_no_invariant(first):
     assert {"Deployed", "RolledBack"} <= tally.ends.keys()
 
 
-@pytest.mark.parametrize(("age", "status"), [(0, "SUCCEEDED"), (OWN_SECONDS + 1, "FAILED")])
+@pytest.mark.parametrize(
+    ("age", "status"), [(0, "SUCCEEDED"), (MAX_MARK_AGE_SECONDS + 1, "FAILED")]
+)
 def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_over(
     monkeypatch, age, status
 ):

@@ -84,7 +84,7 @@ def test_a_bootstrap_is_logged_when_it_changes_its_record(caplog):
     clock = SimpleNamespace(now=lambda: 1000.0)
     bootstrapper = Bootstrapper(
         service=None,
-        observer=SimpleNamespace(observe=lambda _: observation("good0").facts.observation),
+        observer=SimpleNamespace(observe=lambda deployment: observation("good0").facts.observation),
         store=SimpleNamespace(read=lambda: records[-1], write=records.append),
         tasks=SimpleNamespace(statuses=lambda _: {}, send=lambda *_: ()),
         notifier=None,

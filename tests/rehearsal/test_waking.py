@@ -45,7 +45,7 @@ class Waiting:
         """Wait for its end; by how many seconds the wait was shorter."""
         return PollIntervals.of(
             DeployState.read(json.loads(ended(self.world, execution)["output"]))
-        ).saved
+        ).seconds_saved
 
     def news(self, execution: str) -> list[str]:
         steps: Any = self.world.client("stepfunctions")

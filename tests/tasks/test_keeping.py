@@ -18,7 +18,7 @@ from quorumshift.cli.commands import status
 from quorumshift.cli.views import Views
 from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
-from quorumshift.domain.recovery.periodic import EVERY_SECONDS, GRACE_SECONDS
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS, WATCHDOG_GRACE_SECONDS
 from quorumshift.report.pages import status_page
 from tasks.wiring import wiring
 from tests.crash.scripted import B1, B2, B3, BLUE, DENIED, DEPLOYMENT, DOWN, G1
@@ -42,7 +42,7 @@ def read_gap_metric(capsys):
     return [line["GuardGaps"] for line in lines]
 
 
-def abandon_deployment(world, seconds_ago=GRACE_SECONDS):
+def abandon_deployment(world, seconds_ago=WATCHDOG_GRACE_SECONDS):
     """Start a deployment and its handover, and then fail both executions."""
     world.deploy()
     world.invoke_hook()
@@ -61,11 +61,11 @@ def start_external_deployment(world, *, has_hooks):
 
 def test_the_reconciler_ignores_a_deployment_whose_execution_is_running_or_just_failed(world):
     """During the grace period, cleaning up is the watchdog's job."""
-    abandon_deployment(world, seconds_ago=GRACE_SECONDS - 1)
+    abandon_deployment(world, seconds_ago=WATCHDOG_GRACE_SECONDS - 1)
     assert run_reconciler(world) == {"deeds": [], "failed": [], "news": [], "gaps": []}
     for execution in world.machines.all.values():
         execution.status, execution.stopped = "RUNNING", None
-    world.sleep(GRACE_SECONDS)
+    world.sleep(WATCHDOG_GRACE_SECONDS)
     assert run_reconciler(world)["deeds"] == []
     assert world.messages == []
 

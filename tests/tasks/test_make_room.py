@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 import pytest
 
-from quorumshift.domain.deployment.budgets import ROOM_SECONDS
+from quorumshift.domain.deployment.budgets import PREEMPTION_TIMEOUT_SECONDS
 from quorumshift.domain.errors import DeploymentActive
-from quorumshift.domain.recovery.rollback import GRACE
+from quorumshift.domain.recovery.rollback import ROLLBACK_START_SECONDS
 from tests.crash.scripted import DENIED, DEPLOYMENT, DOWN
 from tests.sample import EXECUTION
 
@@ -83,7 +83,7 @@ def test_the_grace_period_for_a_rollback_starts_only_when_the_stop_succeeds(worl
     request_replacement(world)
     prevent_rollback(world)
     restore = world.answer(STOP_DEPLOYMENT, DOWN)
-    for _ in range(GRACE // world.settings.poll_seconds):
+    for _ in range(ROLLBACK_START_SECONDS // world.settings.poll_seconds):
         poll_make_room(world)
     restore()
     assert poll_make_room(world) == poll_make_room(world) == Room("wait", DEPLOYMENT, stopped=True)
@@ -139,7 +139,7 @@ def test_make_room_waits_through_a_codedeploy_outage_and_fails_with_its_error_af
     assert poll_make_room(world) == Room("wait", deployment="", stopped=False)
     restore()
     world.answer(STOP_DEPLOYMENT, DOWN)
-    for _ in range(ROOM_SECONDS // world.settings.poll_seconds - 1):
+    for _ in range(PREEMPTION_TIMEOUT_SECONDS // world.settings.poll_seconds - 1):
         assert poll_make_room(world).decision == "wait"
     with pytest.raises(DeploymentActive, match="InternalError"):
         poll_make_room(world)

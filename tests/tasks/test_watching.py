@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.deployment.budgets import MOST_EARLY, woken_after
+from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS, woken_after
 from quorumshift.domain.errors import ChangeRefused, RollbackFailed, Transient
-from quorumshift.domain.handover.locks import RENEWED_TIMES
+from quorumshift.domain.handover.locks import RENEWALS_PER_LOCK
 from tests.crash.aws import ALARM
 from tests.crash.engine import Deployment
 from tests.crash.scripted import B1, B2, G1, run_deployment
@@ -74,11 +74,11 @@ def test_a_wait_that_an_event_ends_early_counts_only_the_time_that_it_lasted(
 
 
 def test_a_flood_of_wake_up_events_cannot_postpone_the_deadline_forever(world):
-    """After ``MOST_EARLY`` shortened waits, each counts as 30 seconds, so 20 more make 10
+    """After ``MAX_EARLY_POLLS`` shortened waits, each counts as 30 seconds, so 20 more make 10
     minutes."""
     world.configure(deadline_minutes=10)
     world.deploy()
-    for _ in range(MOST_EARLY + 20):
+    for _ in range(MAX_EARLY_POLLS + 20):
         observation = poll_deployment(world, woken=woken_after(0))
     assert observation["waited"] == 600
     assert observation["meaning"]["error"] == "DeadlinePassed"
@@ -141,7 +141,9 @@ def test_a_poll_renews_the_locks_once_a_third_of_their_duration_has_passed(
     observation = poll_deployment(world)
     world.state["observation"] = observation | {"renewed": observation["waited"]}
     world.lock(B1, B2, minutes=FULL_LOCK_MINUTES - 5)
-    world.state["timing"]["pollSeconds"] = FULL_LOCK_MINUTES * 60 // RENEWED_TIMES - seconds_early
+    world.state["timing"]["pollSeconds"] = (
+        FULL_LOCK_MINUTES * 60 // RENEWALS_PER_LOCK - seconds_early
+    )
     poll_deployment(world)
     assert world.minutes_locked(B1) == minutes_left
 

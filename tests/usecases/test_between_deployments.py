@@ -286,11 +286,11 @@ def test_trouble_keeps_the_name_of_its_execution_longer_than_other_work(silent: 
 
 
 @pytest.mark.parametrize(
-    ("lost", "started", "alarming"),
+    ("lost", "started", "needs_alert"),
     [((), False, False), (("b3",), False, True), (("b2", "b3"), True, False)],
 )
 def test_too_few_tasks_alarm_if_a_vote_is_lost_and_an_execution_tells_of_a_lost_quorum(
-    lost: tuple[str, ...], started: bool, alarming: bool
+    lost: tuple[str, ...], started: bool, needs_alert: bool
 ) -> None:
     service = quiet(3)
     service.lock(["arn:b1", "arn:b2", "arn:b3"], POLICY.lock_minutes)
@@ -298,11 +298,11 @@ def test_too_few_tasks_alarm_if_a_vote_is_lost_and_an_execution_tells_of_a_lost_
     for address in lost:
         service.kill(address)
     found = look(service)
-    assert (bool(found.started), found.alarming) == (started, alarming)
+    assert (bool(found.started), found.needs_alert) == (started, needs_alert)
 
 
 def test_a_raft_that_cannot_be_worked_with_is_alarming() -> None:
     service = quiet(3)
     view = replace(service.raft.observe(list(service.tasks)), unsupported=("It is too old.",))
     service.raft.observe = lambda addresses: view
-    assert look(service) == Reconciled("", "It is too old.", alarming=True, blocked=True)
+    assert look(service) == Reconciled("", "It is too old.", needs_alert=True, blocked=True)

@@ -13,7 +13,12 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.usecases.handover import FRESH_SECONDS, RETRY_SECONDS, STARTS_SECONDS, Handover
+from quorumshift.usecases.handover import (
+    LEARNER_START_SECONDS,
+    MAX_CHECK_AGE_SECONDS,
+    RETRY_SECONDS,
+    Handover,
+)
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_iterations import POLICY, machine
 
@@ -172,14 +177,15 @@ def test_only_a_new_silence_keeps_a_lock_even_that_of_its_own_voter(
 def test_the_last_look_is_repeated_only_when_it_is_no_longer_fresh() -> None:
     service = Service()
     last = machine(service).final_check(DEPLOYMENT)
-    service.clock.sleep(FRESH_SECONDS)
+    service.clock.sleep(MAX_CHECK_AGE_SECONDS)
     assert machine(service).recheck_if_stale(last, DEPLOYMENT) == last
     service.clock.sleep(0.1)
     assert machine(service).recheck_if_stale(last, DEPLOYMENT).at == service.clock.now()
 
 
 @pytest.mark.parametrize(
-    ("learners", "starts", "waits"), [(1, 0, 0), (1, 0.5, 0.5), (1, 60, STARTS_SECONDS), (3, 60, 0)]
+    ("learners", "starts", "waits"),
+    [(1, 0, 0), (1, 0.5, 0.5), (1, 60, LEARNER_START_SECONDS), (3, 60, 0)],
 )
 def test_an_admission_waits_a_little_for_a_learner_that_is_promoted_next(
     learners: int, starts: float, waits: float, monkeypatch: pytest.MonkeyPatch

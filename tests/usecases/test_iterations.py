@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.budgets import MOST_EARLY, UNPAUSED_ITERATIONS, least_pause
+from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS, UNPAUSED_ITERATIONS, least_pause
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.handover.iteration import next_iteration
@@ -79,7 +79,7 @@ def test_the_votes_move_from_blue_to_green_and_blue_may_end(size: int) -> None:
     planned = run(service)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert service.voters() == {f"g{number}" for number in range(1, size + 1)}
-    assert machine(service).final_check(DEPLOYMENT).found.passed
+    assert machine(service).final_check(DEPLOYMENT).result.passed
 
 
 @pytest.mark.parametrize("turn", range(0, 30, 3))
@@ -428,7 +428,7 @@ def test_a_leader_that_cannot_hand_over_is_ended_and_waited_for_past_the_deadlin
     planned = run(service, meddle=ecs)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert draining
-    assert machine(service).final_check(DEPLOYMENT).found.passed
+    assert machine(service).final_check(DEPLOYMENT).result.passed
 
 
 @pytest.mark.parametrize(
@@ -463,8 +463,8 @@ def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
     ],
 )
 def test_only_as_many_waits_count_as_short_as_the_history_has_room_for(look: Any) -> None:
-    for _ in range(MOST_EARLY + 1):
-        look = PollIntervals(poll_seconds=30, deadline_seconds=3600, saved=29).add_elapsed_time(
-            look, 0
-        )
-    assert look.waited == MOST_EARLY + 30
+    for _ in range(MAX_EARLY_POLLS + 1):
+        look = PollIntervals(
+            poll_seconds=30, deadline_seconds=3600, seconds_saved=29
+        ).add_elapsed_time(look, 0)
+    assert look.waited == MAX_EARLY_POLLS + 30

@@ -110,7 +110,7 @@ def check(service: MemoryService) -> None:
 def check_done(service: MemoryService, last: Iteration) -> None:
     assert (last.decision, last.goal) == (IterationDecision.DONE, Colour.GREEN), last.reason
     assert service.voters() == {"g1", "g2", "g3"}
-    assert Driver(service).handover.final_check(DEPLOYMENT).found.passed
+    assert Driver(service).handover.final_check(DEPLOYMENT).result.passed
 
 
 @pytest.mark.parametrize("killed", range(TURNS))

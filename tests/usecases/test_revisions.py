@@ -174,9 +174,9 @@ def choose(account, **request):
 def test_a_tag_from_elsewhere_is_deployed_again_and_rolled_back_to(account, image):
     old, account.live = account.register(image), account.register("zookeeper:3.9.4")
     account.deployed.append(Deployed(3, 2, False, ""))
-    assert not choose(account).copy
+    assert not choose(account).needs_copy
     back = choose(account, taskDefinition="previous")
-    assert (back.base, back.copy, back.refusals) == (old, False, ())
+    assert (back.base, back.needs_copy, back.refusals) == (old, False, ())
     assert f"mutable image tag: {image}" in back.warnings[-1]
     account.deployed[0] = Deployed(3, 2, False, account.old)
     assert choose(account, taskDefinition="previous").image == f"{image}@{account.old}"

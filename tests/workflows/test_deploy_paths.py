@@ -15,7 +15,7 @@ from quorumshift.cli.commands.undo import _request as rollback_request
 from quorumshift.cli.main import parser
 from quorumshift.cli.views import Views
 from quorumshift.config import load
-from quorumshift.domain.deployment.budgets import MOST_FAILED
+from quorumshift.domain.deployment.budgets import MAX_FAILED_POLLS
 from quorumshift.domain.errors import ClusterUnsettled, SnapshotFailed, Transient
 from quorumshift.function_specs import SPECS
 from quorumshift_rehearsal.samples import ETCD
@@ -301,13 +301,15 @@ def test_failed_polls_count_towards_the_deadline(failure):
     ("rollback_crashes", "end", "cause"),
     [
         pytest.param(20, "RolledBack", "PollDeployment", id="PollRollback recovers"),
-        pytest.param(MOST_FAILED, "Failed", "PollRollback", id="PollRollback reaches its limit"),
+        pytest.param(
+            MAX_FAILED_POLLS, "Failed", "PollRollback", id="PollRollback reaches its limit"
+        ),
     ],
 )
 def test_the_deployment_and_its_rollback_each_have_their_own_limit_on_crashed_polls(
     rollback_crashes, end, cause
 ):
-    """``PollDeployment`` always crashes, which starts a rollback after ``MOST_FAILED`` polls."""
+    """``PollDeployment`` always crashes, which starts a rollback after ``MAX_FAILED_POLLS`` polls."""
 
     def before_function(world, function, invocation):
         keep_green_unhealthy(world)
@@ -320,7 +322,7 @@ def test_the_deployment_and_its_rollback_each_have_their_own_limit_on_crashed_po
     assert world.end == (end, "Runtime.ExitError")
     assert cause in world.cause
     polls = [world.first.states.count(state) for state in ("PollDeployment", "PollRollback")]
-    assert polls == [MOST_FAILED, min(rollback_crashes + 1, MOST_FAILED)]
+    assert polls == [MAX_FAILED_POLLS, min(rollback_crashes + 1, MAX_FAILED_POLLS)]
 
 
 def test_a_commit_is_built_and_its_image_deployed():

@@ -16,11 +16,11 @@ from quorumshift.domain.deployment.budgets import (
     EVENTS_PER_ITERATION,
     EVENTS_PER_POLL,
     EVENTS_PER_RETRIED_POLL,
-    MOST_EARLY,
+    MAX_EARLY_POLLS,
+    MAX_FAILED_POLLS,
     MOST_EVENTS,
-    MOST_FAILED,
     OTHER_EVENTS,
-    ROOM_SECONDS,
+    PREEMPTION_TIMEOUT_SECONDS,
     SLOW_SECONDS,
     UNPAUSED_ITERATIONS,
     least_pause,
@@ -81,8 +81,8 @@ def count_longest_history(
         ),
         "WaitForRoom": math.ceil(room_seconds / interval),
         "WaitForBuild": math.ceil(build_seconds / interval),
-        "WaitForDeployment": math.ceil(deadline / interval) + MOST_EARLY,
-        "WaitForRollback": math.ceil(deadline / interval) + MOST_EARLY + ATTEMPTS,
+        "WaitForDeployment": math.ceil(deadline / interval) + MAX_EARLY_POLLS,
+        "WaitForRollback": math.ceil(deadline / interval) + MAX_EARLY_POLLS + ATTEMPTS,
     }
     assert sorted(rounds) == WAITS
     once = sum(
@@ -93,7 +93,7 @@ def count_longest_history(
     loops = sum(times * EVENTS_BY_LOOP[name] for name, times in rounds.items())
     loops += (len(COMMAND_TIMEOUTS) + 1) * COMMAND_LOOP_EVENTS
     # Failed polls can continue past the deadline, because only a function can notice it.
-    failed_polls = sum(MOST_FAILED * events for events in EVENTS_BY_FAILED_LOOP.values())
+    failed_polls = sum(MAX_FAILED_POLLS * events for events in EVENTS_BY_FAILED_LOOP.values())
     return BOTH_ENDS + once + loops + failed_polls
 
 
@@ -140,13 +140,13 @@ def test_each_loop_adds_as_many_history_events_as_the_budget_assumes() -> None:
     st.integers(5, 300),
     st.integers(10, LONGEST_MINUTES).map(lambda minutes: minutes * 60),
     st.sampled_from([0, BUILD_DEADLINE_SECONDS]),
-    st.sampled_from([0, ROOM_SECONDS]),
+    st.sampled_from([0, PREEMPTION_TIMEOUT_SECONDS]),
 )
 @example(
     configured_interval=5,
     deadline=208 * 60,
     build_seconds=BUILD_DEADLINE_SECONDS,
-    room_seconds=ROOM_SECONDS,
+    room_seconds=PREEMPTION_TIMEOUT_SECONDS,
 )
 def test_the_worst_build_rollout_and_rollback_fit_into_one_history(
     configured_interval: int, deadline: int, build_seconds: int, room_seconds: int
@@ -166,7 +166,8 @@ def test_the_poll_interval_grows_as_soon_as_the_history_budget_is_exceeded() -> 
     every 7 seconds fills the budget exactly, including the 2 polls that follow the loops'
     deadlines."""
     reserved_events = (
-        MOST_FAILED * sum(EVENTS_BY_FAILED_LOOP.values()) + 2 * MOST_EARLY * EVENTS_PER_POLL
+        MAX_FAILED_POLLS * sum(EVENTS_BY_FAILED_LOOP.values())
+        + 2 * MAX_EARLY_POLLS * EVENTS_PER_POLL
     )
     seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - reserved_events - 2)
     assert pace(5, ((seconds, 1), (0, 1))) == 7
@@ -219,5 +220,5 @@ def test_a_handover_without_progress_reaches_its_deadline_before_the_history_lim
 def test_the_longest_deadline_fits_the_history_limit_even_if_five_second_polls_are_configured() -> (
     None
 ):
-    waits = (ROOM_SECONDS, BUILD_DEADLINE_SECONDS, LONGEST_MINUTES * 60)
+    waits = (PREEMPTION_TIMEOUT_SECONDS, BUILD_DEADLINE_SECONDS, LONGEST_MINUTES * 60)
     assert count_longest_history(choose_interval(5, *waits), *waits) <= MOST_EVENTS

@@ -23,7 +23,7 @@ EVENTS_PER_POLL = 14
 (2), then the poll (5) and a Choice (2)."""
 EVENTS_PER_FAILED_POLL = 11
 """The events of a failed poll: the poll, the state that counts it, a Choice and a pause."""
-MOST_EARLY = 60
+MAX_EARLY_POLLS = 60
 """How many waits of a loop count as shortened when an event ends them. The longest traffic shift
 causes about 45 events. Later waits count in full, so that a flood of events reaches the deadline
 before it fills the history."""
@@ -35,13 +35,13 @@ EVENTS_PER_COMMAND_STEP = 140
 OTHER_EVENTS = 2_400
 """The events of all other states with all their retries, and of the few polls that a rollback may
 need after its deadline."""
-MOST_FAILED = 240
+MAX_FAILED_POLLS = 240
 """How many polls of a loop may fail: two hours at 30 s each. Then the deployment is stopped, or its
 rollback is abandoned. None of our functions ran in that time, so nothing could have been done
 earlier."""
-MISSED_EVENTS = 2 * MOST_FAILED * EVENTS_PER_FAILED_POLL
+MISSED_EVENTS = 2 * MAX_FAILED_POLLS * EVENTS_PER_FAILED_POLL
 """The events of the failed polls of the deployment and of its rollback."""
-EARLY_EVENTS = 2 * MOST_EARLY * EVENTS_PER_POLL
+EARLY_EVENTS = 2 * MAX_EARLY_POLLS * EVENTS_PER_POLL
 """The events of their early polls."""
 
 
@@ -55,7 +55,7 @@ SLOW_SECONDS = 5
 own deadline ends it, with a reason, and not the length of its history."""
 LONGEST_EXECUTION_SECONDS = 9 * 86_400.0
 """The longest time that a deployment and its rollback take, in seconds."""
-ROOM_SECONDS = 3600
+PREEMPTION_TIMEOUT_SECONDS = 3600
 """How long an execution waits for the deployment that it preempts. A rollback takes minutes."""
 
 
@@ -97,4 +97,6 @@ def no_failed_polls() -> dict[str, dict[str, int]]:
     It then continues: a transient error is no reason to stop a deployment. A failed poll also
     counts as one wait, so that the deadline still holds.
     """
-    return {count: {"looks": 0, "most": MOST_FAILED} for count in ("missed", "missedOfRollback")}
+    return {
+        count: {"looks": 0, "most": MAX_FAILED_POLLS} for count in ("missed", "missedOfRollback")
+    }

@@ -20,7 +20,7 @@ _PERCENT = "greenPercent"
 """The key of the evidence that holds the traffic step at which a result was returned."""
 UNSENT = "unsent"
 """The key of the evidence that marks a pass which ECS only receives if the handover succeeds."""
-ASKED = "asked"
+REQUEST_DETAILS_KEY = "asked"
 """The key of the first hook's evidence with the deployment's mark: ECS may not show that again."""
 
 

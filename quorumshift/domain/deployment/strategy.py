@@ -45,7 +45,7 @@ _NAMES = {
 """ECS's stage → ours, in their order."""
 STAGES = tuple(_NAMES.values())
 """The stages of a deployment with any engine, in order."""
-GUARDED = (RECONCILE, TEST_SHIFT)
+VOTE_RETURN_STAGES = (RECONCILE, TEST_SHIFT)
 """The stages at which votes may have to return to blue before tasks stop.
 
 In a rollback ECS would also invoke hooks of ``PRODUCTION_TRAFFIC_SHIFT``. There are none: while
@@ -70,7 +70,7 @@ def stages_of_hooks(last_minutes: int = DAY_MINUTES) -> tuple[StagesOfHook, ...]
     *checks, last = HOOKS
     return (
         *(StagesOfHook(hook, (stage_of_hook(hook),), HOOK_MINUTES) for hook in checks),
-        StagesOfHook(last, (stage_of_hook(last), *GUARDED), last_minutes),
+        StagesOfHook(last, (stage_of_hook(last), *VOTE_RETURN_STAGES), last_minutes),
     )
 
 

@@ -28,7 +28,7 @@ from quorumshift.domain.text import comma_list
 
 RENEW_BELOW = 0.25
 """A lock is renewed when less than this share of its time is left."""
-RENEWED_TIMES = 3
+RENEWALS_PER_LOCK = 3
 """How often the polls of a deployment renew a lock during its time."""
 SHORTEST_MINUTES = 60
 """The shortest time of a lock. CodeDeploy waits this long for the handover's result, and in this

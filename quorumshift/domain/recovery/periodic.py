@@ -29,7 +29,7 @@ EVERY_SECONDS = 600
 RENEW_BELOW = 0.75
 """A lock is renewed when less than this share of its time is left. So half of its time is left at
 any moment, also just before the next call, and outlasts an outage in which nobody can renew it."""
-GRACE_SECONDS = 120.0
+WATCHDOG_GRACE_SECONDS = 120.0
 """How long an ended execution is left to the watchdog, which resumes what somebody stopped, and can
 report more about it."""
 

@@ -13,9 +13,9 @@ from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
 from quorumshift.domain.handover.locks import unneeded_locks
 
-APPEARS = 10
+ROLLBACK_VISIBLE_SECONDS = 10
 """Seconds after which a rollback that the engine has started can be seen."""
-GRACE = 300
+ROLLBACK_START_SECONDS = 300
 """Seconds in which the engine must start the rollback, or remove green without one."""
 ATTEMPTS = 3
 """How many reverse handovers are started before the operator has to step in."""
@@ -165,11 +165,11 @@ def left_behind(cluster: ClusterObservation, policy: Policy) -> bool:
 def _after_the_stop(seen: RollbackObservation) -> RollbackAssessment:
     green = [node.address for node in seen.cluster.nodes if node.colour is Colour.GREEN]
     if seen.undo is None:
-        if not green and seen.waited >= APPEARS:
+        if not green and seen.waited >= ROLLBACK_VISIBLE_SECONDS:
             return RollbackAssessment(
                 RollbackDecision.DONE, "no green tasks remain, so there was nothing to roll back"
             )
-        if seen.waited < GRACE:
+        if seen.waited < ROLLBACK_START_SECONDS:
             return _wait(seen, "the rollback has not started yet")
         return RollbackAssessment(
             RollbackDecision.FAILED,

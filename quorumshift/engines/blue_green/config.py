@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import Origin
 
-_ABOUT_HTTPS = {"certificate", "host", "plain_http", "grpc"}
+_HTTPS_KEYS = {"certificate", "host", "plain_http", "grpc"}
 """A file with one of these keys is not of format 1."""
 
 
@@ -40,7 +40,7 @@ def _upgrade_old_format(tables: dict[str, Any], origin: Origin) -> Iterator[str]
     """Default an old configuration file without HTTPS settings to plain HTTP, and yield a
     warning."""
     balancer = tables.setdefault("load_balancer", {})
-    if isinstance(balancer, dict) and not balancer.keys() & _ABOUT_HTTPS:
+    if isinstance(balancer, dict) and not balancer.keys() & _HTTPS_KEYS:
         balancer["plain_http"] = True
         yield (
             f"{origin.place('load_balancer')}: the listeners use PLAIN HTTP, so traffic can be "

@@ -97,7 +97,7 @@ class CodeDeploy(BlueGreen):
             *_get_group_arguments(context),
             hooks={stage: context.settings.hook_prefix + kebab(stage) for stage in HOOKS},
             blueprint=lambda: self.discovery(context).blueprint(context.settings.port),
-            brought_alarms=context.settings.brought_alarms,
+            added_alarms=context.settings.brought_alarms,
         )
 
     def alarms(self, context: Context) -> AlarmReader:

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import Origin
 
-_OF_ECS = "blue-green"
+_ECS_STRATEGY_NAME = "blue-green"
 """In 0.1.0 it could be the name of a team's own configuration."""
-_WAYS_OUT = (
+_STRATEGY_ADVICE = (
     f'CodeDeploy\'s equivalent is "{PREDEFINED_CONFIGS[0]}". If you have a custom deployment '
     "configuration with this name, copy it to a different name"
 )
@@ -29,8 +29,8 @@ def _validate_configuration(configuration: Configuration, origin: Origin) -> Non
     wrong_engine = 'is an ECS deployment strategy, which requires deployment.engine = "ecs"'
     if not re.fullmatch(r"[A-Za-z0-9+=,.@_-]+", config):
         origin.refuse(key, wrong_engine)
-    if config == _OF_ECS and (origin.has_format or key in origin.overridden):
-        origin.refuse(key, f"{wrong_engine}; {_WAYS_OUT}")
+    if config == _ECS_STRATEGY_NAME and (origin.has_format or key in origin.overridden):
+        origin.refuse(key, f"{wrong_engine}; {_STRATEGY_ADVICE}")
     if config.startswith("CodeDeployDefault.") and config not in PREDEFINED_CONFIGS:
         origin.refuse(
             key,
@@ -45,11 +45,11 @@ def _upgrade_old_format(tables: dict[str, Any], origin: Origin) -> Iterator[str]
     ``deployment.config``."""
     yield from BLUE_GREEN.upgrade(tables, origin)
     deployment = tables.get("deployment")
-    if isinstance(deployment, dict) and deployment.get("config") == _OF_ECS:
+    if isinstance(deployment, dict) and deployment.get("config") == _ECS_STRATEGY_NAME:
         yield (
-            f'{origin.place("deployment.config")}: deployment.config = "{_OF_ECS}" is treated as '
-            "a custom CodeDeploy configuration, because the file has no format key. If you meant "
-            f"the ECS strategy, {_WAYS_OUT} before you set format"
+            f'{origin.place("deployment.config")}: deployment.config = "{_ECS_STRATEGY_NAME}" is '
+            "treated as a custom CodeDeploy configuration, because the file has no format key. If "
+            f"you meant the ECS strategy, {_STRATEGY_ADVICE} before you set format"
         )
 
 

@@ -24,6 +24,7 @@ from quorumshift.ports.deployments import OwnDeployment
 
 ACTIVE = ("Created", "Queued", "InProgress", "Baking", "Ready")
 """CodeDeploy's statuses of a deployment that has not ended."""
+_ANY_REVISION = "none:0"
 _BATCH_SIZE = 25
 """The most deployments that one call of BatchGetDeployments takes."""
 _FINAL_STATUSES = {
@@ -54,7 +55,7 @@ _ALREADY_ENDED_ERRORS = frozenset(
 )
 
 
-class MarkedDeployments:
+class DeploymentFinder:
     """Finds deployments by their *mark*, which our executions add to a deployment's description.
 
     Lists deployments as CodeDeploy describes them (``deploymentInfo``).
@@ -122,7 +123,7 @@ class CodeDeployDeployments:
     def __init__(self, codedeploy: Any, application: str, group: str, target: str) -> None:
         """``target`` is the ID of a deployment's only target, in the form ``cluster:service``."""
         self._codedeploy = codedeploy
-        self._marked = MarkedDeployments(codedeploy, application, group)
+        self._finder = DeploymentFinder(codedeploy, application, group)
         self._target = target
 
     def describe(self, deployment: str) -> Deployment:
@@ -137,7 +138,10 @@ class CodeDeployDeployments:
 
     def brief(self, deployment: str) -> Deployment:
         """Read the deployment's status and options in one call, without its stages or traffic
-        weights."""
+        weights.
+
+        The request's options come from the mark that quorumshift appends to the description.
+        """
         try:
             info = self._codedeploy.get_deployment(deploymentId=deployment)["deploymentInfo"]
         except ClientError as error:
@@ -181,18 +185,22 @@ class CodeDeployDeployments:
     def active(self) -> str | None:
         """Return the ID of the group's deployment in progress, whoever started it, or ``None``."""
         return next(
-            (str(deployment["deploymentId"]) for deployment in self._marked.list_active()), None
+            (str(deployment["deploymentId"]) for deployment in self._finder.list_active()), None
         )
 
     def of_execution(self, execution: str, since: str) -> str | None:
         """Return the ID of the deployment that this execution started, even if it has ended, or
         ``None``."""
-        return self._marked.find(mark_for(execution, "none:0").execution, since)
+        return self._finder.find(mark_for(execution, _ANY_REVISION).execution, since)
 
     def ended_well(self) -> tuple[Deployed, ...]:
-        """Return the successful deployments that quorumshift started, newest first."""
+        """Return the successful deployments that quorumshift started, newest first.
+
+        Each has its revision, the revision that it replaced (``over``), and that one's digest
+        (``was``).
+        """
         succeeded = sorted(
-            self._marked.list_succeeded(),
+            self._finder.list_succeeded(),
             key=lambda pair: pair[0]["createTime"],  # CodeDeploy documents no order
             reverse=True,
         )
@@ -203,7 +211,7 @@ class CodeDeployDeployments:
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """Return the latest deployment that quorumshift started after ``since``, or ``None``."""
         newest = max(
-            self._marked.list_ours(since), key=lambda pair: pair[0]["createTime"], default=None
+            self._finder.list_ours(since), key=lambda pair: pair[0]["createTime"], default=None
         )
         return (
             OwnDeployment(str(newest[0]["deploymentId"]), newest[1].execution) if newest else None

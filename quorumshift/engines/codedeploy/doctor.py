@@ -30,18 +30,18 @@ from quorumshift.engines.codedeploy.groups import (
     parse_alarm_configuration,
 )
 
-_MISSING = ("ApplicationDoesNotExistException", "DeploymentGroupDoesNotExistException")
+_NOT_FOUND_ERRORS = ("ApplicationDoesNotExistException", "DeploymentGroupDoesNotExistException")
 _NOT_SUBSCRIBED = "SubscriptionRequiredException"
-_IN_THE_GROUP = "update the deployment group (`aws deploy update-deployment-group`)"
-_SERVICE, _LISTENERS, _TARGETS = (
+_UPDATE_GROUP_ADVICE = "update the deployment group (`aws deploy update-deployment-group`)"
+_SERVICE_CHECK, _LISTENERS_CHECK, _TARGETS_CHECK = (
     "service of the group",
     "listeners of the group",
     "target groups of the group",
 )
-_REST = ("auto rollback", "alarms", "under way")
+_REMAINING_CHECKS = ("auto rollback", "alarms", "under way")
 
 
-@query("codedeploy:GetApplication", absent=_MISSING)
+@query("codedeploy:GetApplication", absent=_NOT_FOUND_ERRORS)
 def read_application(aws: Aws) -> str:
     """Read the application's compute platform."""
     response = aws("codedeploy").get_application(applicationName=aws.expected.names.application)
@@ -62,7 +62,7 @@ def read_conflicting_group(aws: Aws) -> tuple[str, str] | None:
 class CodeDeployNeeds(BlueGreenNeeds):
     controller = OF_CODEDEPLOY
     principal = "codedeploy.amazonaws.com"
-    not_found = not_deployable = _MISSING
+    not_found = not_deployable = _NOT_FOUND_ERRORS
     stack_resources = (read_application,)
 
     def read_setup(self, aws: Aws) -> DeploymentSetup:
@@ -184,10 +184,10 @@ def check_codedeploy(
         )
         checks.skip(
             because("the existing deployment group hasn't been adopted"),
-            _SERVICE,
-            _LISTENERS,
-            _TARGETS,
-            *_REST,
+            _SERVICE_CHECK,
+            _LISTENERS_CHECK,
+            _TARGETS_CHECK,
+            *_REMAINING_CHECKS,
         )
         return
     fix, not_yet = ("correct [names]", "") if adopted else (REDEPLOY, pending.deployment)
@@ -208,7 +208,7 @@ def check_codedeploy(
     group = checks.value(facts[read_setup], "deployment group", missing, fix, not_yet)
     if group is None:
         reason = because("the deployment group is missing or unreadable")
-        checks.skip(reason, _SERVICE, _LISTENERS, _TARGETS, *_REST)
+        checks.skip(reason, _SERVICE_CHECK, _LISTENERS_CHECK, _TARGETS_CHECK, *_REMAINING_CHECKS)
         return
     checks.ok("deployment group", group_name)
     _check_group_resources(checks, expected, facts, group)
@@ -235,23 +235,30 @@ def _report_missing_subscription(checks: Checklist, pending: PendingStacks) -> N
         "activated and on a paid plan, or contact AWS Support",
     )
     reason = because("CodeDeploy is unavailable")
-    checks.skip(reason, "deployment group", _SERVICE, _LISTENERS, _TARGETS, *_REST)
+    checks.skip(
+        reason,
+        "deployment group",
+        _SERVICE_CHECK,
+        _LISTENERS_CHECK,
+        _TARGETS_CHECK,
+        *_REMAINING_CHECKS,
+    )
 
 
 def _check_group_resources(
     checks: Checklist, expected: Expected, facts: Facts, group: DeploymentSetup
 ) -> None:
     """Check that the deployment group uses the expected service, listeners and target groups."""
-    fix = _IN_THE_GROUP if expected.adopt.deployment_group else REDEPLOY
+    fix = _UPDATE_GROUP_ADVICE if expected.adopt.deployment_group else REDEPLOY
     wanted = f"{expected.names.cluster}/{expected.names.service}"
     checks.require(
         group.services == (wanted,),
-        _SERVICE,
+        _SERVICE_CHECK,
         listed(group.services) or "none",
         f"expected service {wanted}. Correct [names], or {fix}",
     )
-    check_setup_listeners(checks, _LISTENERS, expected, facts, group, fix)
-    check_setup_targets(checks, _TARGETS, facts, group, fix)
+    check_setup_listeners(checks, _LISTENERS_CHECK, expected, facts, group, fix)
+    check_setup_targets(checks, _TARGETS_CHECK, facts, group, fix)
 
 
 def _check_auto_rollback(checks: Checklist, group: DeploymentSetup) -> None:
@@ -281,7 +288,7 @@ def _check_adopted_group(
     needed = group.waits + minutes_in_all(deployment.config)
     if group.keeps_blue:
         problem = "the deployment group keeps the old tasks running (KEEP_ALIVE)"
-        checks.fail("waits", problem, f"{_IN_THE_GROUP} to terminate the old tasks")
+        checks.fail("waits", problem, f"{_UPDATE_GROUP_ADVICE} to terminate the old tasks")
     else:
         checks.require(
             needed < deployment.deadline_minutes,

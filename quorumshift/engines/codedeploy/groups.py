@@ -14,7 +14,7 @@ from quorumshift.domain.deployment.progress import Alarm, TrafficStep, at_once, 
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.names import HOOKS
 
-_HOOK = re.compile(rf"""\b({"|".join(HOOKS)})["']?\s*:\s*["']?([\w:$.-]+)""")
+_HOOK_PATTERN = re.compile(rf"""\b({"|".join(HOOKS)})["']?\s*:\s*["']?([\w:$.-]+)""")
 """In an AppSpec, which is JSON or YAML."""
 
 
@@ -74,7 +74,7 @@ def read_appspec_hooks(
         revision = codedeploy.get_application_revision(
             applicationName=group["applicationName"], revision=revision
         )["revision"]
-    return tuple(_HOOK.findall(re.sub(r"(?m)^\s*#.*", "", _get_appspec_text(revision))))
+    return tuple(_HOOK_PATTERN.findall(re.sub(r"(?m)^\s*#.*", "", _get_appspec_text(revision))))
 
 
 def _get_appspec_text(revision: Mapping[str, Any]) -> str:
@@ -109,20 +109,21 @@ class GroupAlarms:
         cloudwatch: Any,
         application: str,
         group: str,
-        brought: Sequence[str] | None = None,
+        added_alarms: Sequence[str] | None = None,
     ) -> None:
-        self._brought = brought
+        self._added_alarms = added_alarms
         self._codedeploy = codedeploy
         self._cloudwatch = cloudwatch
         self._application = application
         self._group = group
 
     def describe(self) -> tuple[Alarm, ...]:
-        """Read the current state of the deployment group's alarms from CloudWatch."""
+        """Read the state of the deployment group's alarms from CloudWatch. For an adopted group,
+        this includes the alarms that quorumshift adds to each deployment."""
         group = self._codedeploy.get_deployment_group(
             applicationName=self._application, deploymentGroupName=self._group
         )["deploymentGroupInfo"]
-        return alarms_of(self._cloudwatch, parse_alarm_configuration(group, self._brought))
+        return alarms_of(self._cloudwatch, parse_alarm_configuration(group, self._added_alarms))
 
 
 class TrafficShifts:

@@ -24,11 +24,11 @@ from quorumshift.domain.deployment.appspec import (
 from quorumshift.domain.deployment.marks import Mark, describe
 from quorumshift.domain.deployment.progress import alarm_id
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
-from quorumshift.engines.codedeploy.deployments import ACTIVE, MarkedDeployments, find_started_by
+from quorumshift.engines.codedeploy.deployments import ACTIVE, DeploymentFinder, find_started_by
 from quorumshift.engines.codedeploy.groups import parse_alarm_configuration
 from quorumshift.ports.deployments import StartedDeployment
 
-_DEPLOYMENT = re.compile(r"\bd-[A-Z0-9]{9,}\b")
+_DEPLOYMENT_ID_PATTERN = re.compile(r"\bd-[A-Z0-9]{9,}\b")
 
 
 class CodeDeployStarter:
@@ -41,20 +41,20 @@ class CodeDeployStarter:
         group: str,
         hooks: Mapping[str, str],
         blueprint: Callable[[], Blueprint],
-        brought_alarms: Sequence[str] | None = None,
+        added_alarms: Sequence[str] | None = None,
     ) -> None:
         """Store the settings for the group's deployments.
 
         ``hooks`` maps each lifecycle stage to its Lambda function. ``blueprint`` reads the serving
-        tasks' settings, once per deployment. ``brought_alarms`` lists the alarms to add for an
+        tasks' settings, once per deployment. ``added_alarms`` lists the alarms to add for an
         adopted group, and is ``None`` if our stack created the group.
         """
-        self._brought_alarms = brought_alarms
+        self._added_alarms = added_alarms
         self._codedeploy = codedeploy
-        self._marked = MarkedDeployments(codedeploy, application, group)
-        self._name = group
+        self._finder = DeploymentFinder(codedeploy, application, group)
+        self._group_name = group
         self._hooks = hooks
-        self._blueprint = blueprint
+        self._read_blueprint = blueprint
 
     def start(
         self,
@@ -73,15 +73,15 @@ class CodeDeployStarter:
         undone any more. So ``PollDeployment`` watches the alarms of such a deployment instead.
         """
         disable_alarms = ignore_alarms or mark.irreversible
-        own_id = self._marked.find(mark.execution, since) or self._find_own_or_refuse(
+        own_id = self._finder.find(mark.execution, since) or self._find_own_or_refuse(
             mark.execution
         )
         if own_id:
             return StartedDeployment(own_id, adopted=True)
-        content = json.dumps(app_spec(task_definition, self._blueprint(), self._hooks))
+        content = json.dumps(app_spec(task_definition, self._read_blueprint(), self._hooks))
         try:
             created = self._codedeploy.create_deployment(
-                **self._marked.group,
+                **self._finder.group,
                 deploymentConfigName=config,
                 description=describe(description, mark),
                 revision={
@@ -94,7 +94,7 @@ class CodeDeployStarter:
             if code(error) == "DeploymentLimitExceededException":
                 return self._adopt_after_refusal(error, mark.execution, since)
             raise DeploymentRefused(
-                f"CodeDeploy could not start a deployment of {self._name}: {message(error)} "
+                f"CodeDeploy could not start a deployment of {self._group_name}: {message(error)} "
                 f"({code(error)}). Run `quorumshift doctor` to check the deployment group"
             ) from error
         return StartedDeployment(str(created["deploymentId"]), adopted=False)
@@ -106,7 +106,7 @@ class CodeDeployStarter:
         We never change an adopted group itself, so its owner has nothing to undo.
         """
         overrides: dict[str, Any] = {}
-        is_adopted = self._brought_alarms is not None
+        is_adopted = self._added_alarms is not None
         if is_adopted:
             overrides["autoRollbackConfiguration"] = {"enabled": True, "events": [*ROLLBACK_EVENTS]}
         if disable_alarms:
@@ -117,12 +117,12 @@ class CodeDeployStarter:
 
     def _build_alarm_override(self, ignored_ids: Sequence[str]) -> dict[str, Any]:
         """Build the deployment's alarm configuration, without the ignored alarms."""
-        group = self._codedeploy.get_deployment_group(**self._marked.group)["deploymentGroupInfo"]
-        names = parse_alarm_configuration(group, self._brought_alarms).names
+        group = self._codedeploy.get_deployment_group(**self._finder.group)["deploymentGroupInfo"]
+        names = parse_alarm_configuration(group, self._added_alarms).names
         if len(names) > MOST_ALARMS:
             raise DeploymentRefused(
-                f"the deployment of {self._name} would have {len(names)} alarms, but CodeDeploy "
-                f"allows {MOST_ALARMS}. In the deployment group, {TOO_MANY_ALARMS}"
+                f"the deployment of {self._group_name} would have {len(names)} alarms, but "
+                f"CodeDeploy allows {MOST_ALARMS}. In the deployment group, {TOO_MANY_ALARMS}"
             )
         alarms = [{"name": name} for name in names if alarm_id(name) not in ignored_ids]
         return {"enabled": True, "alarms": alarms} if alarms else {"enabled": False}
@@ -136,18 +136,18 @@ class CodeDeployStarter:
         A new deployment is missing from the lists for some seconds, so the one that the refusal
         names is also looked up by its id.
         """
-        named = list(self._marked.describe_all(_DEPLOYMENT.findall(message(error))))
+        named = list(self._finder.describe_all(_DEPLOYMENT_ID_PATTERN.findall(message(error))))
         own_id = (
             find_started_by(execution, named)
-            or self._marked.find(execution, since)
+            or self._finder.find(execution, since)
             or self._find_own_or_refuse(execution, named)
         )
         if own_id:
             return StartedDeployment(own_id, adopted=True)
         raise Transient(
-            f"CodeDeploy reports that a deployment of {self._name} is in progress, but does not "
-            f"list one ({message(error)}). If this persists, check the account's deployment limit "
-            "in Service Quotas"
+            f"CodeDeploy reports that a deployment of {self._group_name} is in progress, but does "
+            f"not list one ({message(error)}). If this persists, check the account's deployment "
+            "limit in Service Quotas"
         ) from error
 
     def _find_own_or_refuse(
@@ -161,14 +161,14 @@ class CodeDeployStarter:
         """
         running = [
             *(deployment for deployment in also_consider if deployment.get("status") in ACTIVE),
-            *self._marked.list_active(),
+            *self._finder.list_active(),
         ]
         own_id = find_started_by(execution, running)
         if own_id:
             return own_id
         for other in running:
             raise DeploymentActive(
-                f"deployment {other['deploymentId']} of {self._name} is in progress "
+                f"deployment {other['deploymentId']} of {self._group_name} is in progress "
                 f"({other.get('status')}: {other.get('description') or 'no description'}). Wait "
                 "for it to finish or stop it, then try again"
             )

@@ -30,6 +30,7 @@ from quorumshift.engines.ecs.listed import (
 )
 from quorumshift.ports.deployments import OwnDeployment
 
+_ANY_REVISION = "none:0"
 _ROLLBACK_SUFFIX = "-rollback"
 _RUNNING_STATUSES = ("PENDING", "IN_PROGRESS")
 _STOPPED_STATUSES = ("STOP_REQUESTED", "STOPPED")
@@ -173,8 +174,8 @@ class ServiceDeployments:
         """Set ``moved`` for a service migrated from CodeDeploy, whose first ECS deployment doesn't
         create it."""
         self._ecs = ecs
-        self._moved = moved
-        self._listed = ListedDeployments(ecs, cluster, service, logged)
+        self._moved_from_codedeploy = moved
+        self._reader = ListedDeployments(ecs, cluster, service, logged)
 
     def describe(self, deployment: str) -> Deployment:
         """Read a deployment or, for an ID that ends in ``-rollback``, its rollback.
@@ -182,19 +183,21 @@ class ServiceDeployments:
         If a later deployment stopped this one, the result includes that deployment's ID.
         """
         ecs_id, is_rollback = split_rollback_id(deployment)
-        details = next(self._listed.describe_all([self._listed.build_arn(ecs_id)]), None)
+        details = next(self._reader.describe_all([self._reader.build_arn(ecs_id)]), None)
         if details is None:
             raise MissingResource(
                 f"ECS service deployment {ecs_id} was not found (history is kept for 90 days)"
             )
         if is_rollback:
             return parse_rollback(details)
-        parsed = parse_deployment(self._fill_in_alarms(details), self._listed.mark(details))
-        if parsed.creates_service and (self._moved or self._is_other_revision_running(details)):
+        parsed = parse_deployment(self._fill_in_alarms(details), self._reader.mark(details))
+        if parsed.creates_service and (
+            self._moved_from_codedeploy or self._is_other_revision_running(details)
+        ):
             parsed = replace(parsed, creates_service=False)
         if not is_replaced(details):
             return parsed
-        later = self._listed.list_summaries(createdAt={"after": details["createdAt"]})
+        later = self._reader.list_summaries(createdAt={"after": details["createdAt"]})
         later_ids = [
             get_deployment_id(summary) for summary in later if get_deployment_id(summary) != ecs_id
         ]
@@ -206,7 +209,7 @@ class ServiceDeployments:
         reported = details.get(_CONFIGURATION) or {}
         if "alarms" in reported or details["status"] not in ACTIVE:
             return details
-        alarms = (self._listed.service().get(_CONFIGURATION) or {}).get("alarms")
+        alarms = (self._reader.service().get(_CONFIGURATION) or {}).get("alarms")
         return {**details, _CONFIGURATION: {**reported, "alarms": alarms}}
 
     def _is_other_revision_running(self, details: Mapping[str, Any]) -> bool:
@@ -216,7 +219,7 @@ class ServiceDeployments:
         matters because the hooks skip their checks for a first deployment.
         """
         own_id = build_task_set_id(details["targetServiceRevision"]["arn"])
-        service = self._listed.service()
+        service = self._reader.service()
         task_sets = (*(service.get("deployments") or ()), *(service.get("taskSets") or ()))
         return any(
             task_set["id"] != own_id and task_set.get("runningCount") for task_set in task_sets
@@ -228,7 +231,7 @@ class ServiceDeployments:
 
     def stop(self, deployment: str) -> None:
         """Have ECS roll the deployment back."""
-        arn = self._listed.build_arn(split_rollback_id(deployment)[0])
+        arn = self._reader.build_arn(split_rollback_id(deployment)[0])
         try:
             self._ecs.stop_service_deployment(serviceDeploymentArn=arn, stopType="ROLLBACK")
         except ClientError as error:
@@ -237,7 +240,7 @@ class ServiceDeployments:
 
     def active(self) -> str | None:
         """Return the ID of the service's deployment or rollback in progress, or ``None``."""
-        for summary in self._listed.list_summaries(status=list(ACTIVE)):
+        for summary in self._reader.list_summaries(status=list(ACTIVE)):
             is_rollback = summary["status"] in ROLLING_BACK
             return (
                 build_rollback_id(get_deployment_id(summary))
@@ -249,7 +252,7 @@ class ServiceDeployments:
     def of_execution(self, execution: str, since: str) -> str | None:
         """Return the ID of the deployment that this execution started, even if it has ended, or
         ``None``."""
-        execution_key = mark_for(execution, "none:0").execution
+        execution_key = mark_for(execution, _ANY_REVISION).execution
         matches = (
             details
             for details, mark in self._list_ours_since(since)
@@ -258,8 +261,12 @@ class ServiceDeployments:
         return next((get_deployment_id(details) for details in matches), None)
 
     def ended_well(self) -> Iterator[Deployed]:
-        """Yield the successful deployments that quorumshift started, newest first."""
-        for _, mark in self._listed.list_ours(status=["SUCCESSFUL"]):
+        """Yield the successful deployments that quorumshift started, newest first.
+
+        Each has its revision, the revision that it replaced (``over``), and that one's digest
+        (``was``).
+        """
+        for _, mark in self._reader.list_ours(status=["SUCCESSFUL"]):
             yield Deployed(mark.revision, mark.over, mark.irreversible, mark.was)
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
@@ -271,14 +278,14 @@ class ServiceDeployments:
     def _list_ours_since(self, since: str) -> Iterator[tuple[dict[str, Any], Any]]:
         """List the deployments that quorumshift started after ``since`` with their marks, newest
         first."""
-        return self._listed.list_ours(createdAt={"after": since})
+        return self._reader.list_ours(createdAt={"after": since})
 
 
 class ServiceAlarms:
     """Implements ``ports.AlarmReader`` for one service under the ECS controller."""
 
     def __init__(self, ecs: Any, cloudwatch: Any, cluster: str, service: str) -> None:
-        self._listed = ListedDeployments(ecs, cluster, service)
+        self._reader = ListedDeployments(ecs, cluster, service)
         self._cloudwatch = cloudwatch
 
     def describe(self) -> tuple[Alarm, ...]:
@@ -287,7 +294,7 @@ class ServiceAlarms:
         The service's ``enable`` flag is ignored. It only reflects the last deployment, and each of
         ours sets it again.
         """
-        configuration = (self._listed.service().get("deploymentConfiguration") or {}).get(
+        configuration = (self._reader.service().get("deploymentConfiguration") or {}).get(
             "alarms"
         ) or {}
         names = tuple(configuration.get("alarmNames") or ())

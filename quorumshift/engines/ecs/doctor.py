@@ -31,9 +31,14 @@ from quorumshift.domain.deployment.existing_service import (
 from quorumshift.domain.deployment.strategy import stages_of_hooks
 from quorumshift.engines.blue_green.doctor import BlueGreenNeeds
 
-_RULES = ("productionListenerRule", "testListenerRule")
-_READS = ("DescribeListeners", "DescribeRules", "DescribeTargetGroups", "DescribeTargetHealth")
-_REST = ("rules", "target groups of the service", "alarms", "under way")
+_RULE_KEYS = ("productionListenerRule", "testListenerRule")
+_READ_ACTIONS = (
+    "DescribeListeners",
+    "DescribeRules",
+    "DescribeTargetGroups",
+    "DescribeTargetHealth",
+)
+_REMAINING_CHECKS = ("rules", "target groups of the service", "alarms", "under way")
 
 
 class EcsNeeds(BlueGreenNeeds):
@@ -49,7 +54,7 @@ class EcsNeeds(BlueGreenNeeds):
     def role_permissions(self, aws: Aws, setup: DeploymentSetup) -> tuple[Permission, ...]:
         """Return the permissions of AmazonECSInfrastructureRolePolicyForLoadBalancers."""
         needed = {
-            **dict.fromkeys(_READS, frozenset({"*"})),
+            **dict.fromkeys(_READ_ACTIONS, frozenset({"*"})),
             "RegisterTargets": setup.target_arns,
             "DeregisterTargets": setup.target_arns,
             "ModifyRule": setup.rules,
@@ -94,7 +99,7 @@ def _parse_setup(service: Mapping[str, Any], name: str) -> DeploymentSetup:
     ]
     advanced = [entry.get("advancedConfiguration") or {} for entry in balancers]
     production, test = (
-        frozenset(str(entry[key]) for entry in advanced if entry.get(key)) for key in _RULES
+        frozenset(str(entry[key]) for entry in advanced if entry.get(key)) for key in _RULE_KEYS
     )
     groups = [
         *(str(entry["targetGroupArn"]) for entry in balancers),
@@ -140,21 +145,21 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
     missing = f"ECS service {expected.names.service} is missing or inactive"
     setup = checks.value(facts[read_setup], name, missing, REDEPLOY, pending.deployment)
     if setup is None:
-        checks.skip(because("the ECS service is missing or unreadable"), *_REST)
+        checks.skip(because("the ECS service is missing or unreadable"), *_REMAINING_CHECKS)
         return
     if (service := facts[read_service].value) and NEEDS.takes_over(expected, service.controller):
         reason = because(
             "these settings will be added by the deployment that switches the service to the ECS "
             "controller"
         )
-        checks.skip(reason, name, *_REST[:-1])
+        checks.skip(reason, name, *_REMAINING_CHECKS[:-1])
         _check_target_groups_attached(checks, expected, facts)
         check_active(checks, facts)
         return
     adopted = expected.configuration.adopted_from_ecs
     if adopted and not setup.production:
         checks.fail(name, "the service has no listener rule or alternate target group", ROLLS)
-        checks.skip(because("ECS can't shift the service's traffic"), *_REST)
+        checks.skip(because("ECS can't shift the service's traffic"), *_REMAINING_CHECKS)
         return
     _check_hooks(checks, name, expected, setup, pending)
     never_deployed = adopted and not required_hooks(expected) & setup.hooks

@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.domain.deployment.strategy import GUARDED, RECONCILE
+from quorumshift.domain.deployment.strategy import RECONCILE, VOTE_RETURN_STAGES
 from quorumshift.domain.handover.steps import RETURNED
-from quorumshift.domain.recovery.periodic import GRACE_SECONDS
+from quorumshift.domain.recovery.periodic import WATCHDOG_GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import members_to_remove
 from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.ports.deployments import AlarmReader, DeploymentReader, Handovers
@@ -22,16 +22,16 @@ from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.retries import describe_hook_deployment
 
-_HOLD_SECONDS = 50.0
+_MAX_WAIT_SECONDS = 50.0
 """How long one invocation waits, so that ECS learns of the end soon, in real seconds."""
 _PAUSE_SECONDS = 1.0
-_AGAIN_SECONDS = 5
+_HANDOVER_RETRY_SECONDS = 5
 """When ECS retries after that, in AWS's time."""
-_APPROVAL_SECONDS = 15
+_APPROVAL_RETRY_SECONDS = 15
 """When ECS retries while an approval is pending, in AWS's time."""
-_ALARM_SECONDS = 15
+_ALARM_RETRY_SECONDS = 15
 """When ECS retries while an alarm fires, in AWS's time."""
-_WATCH_SECONDS = 60
+_WATCH_RETRY_SECONDS = 60
 """How long green is watched between two calls, in AWS's time."""
 
 
@@ -59,7 +59,7 @@ class HandoverGate:
         The handover starts once green has served for ``watch_minutes``, passed the metric checks
         and received any approval. Raises ``Transient``.
         """
-        if call.stage in GUARDED:
+        if call.stage in VOTE_RETURN_STAGES:
             return self._wait_for_votes_on_blue(call)
         details = describe_hook_deployment(self.deployments, call.deployment)
         if details.creates_service:
@@ -68,12 +68,12 @@ class HandoverGate:
             return HookReply(HookStatus.FAILED)
         timed_call = self._update_time_waited(call)
         if (seconds_left := self.watch_minutes * 60 - timed_call.waited) > 0:
-            pause = min(_WATCH_SECONDS, seconds_left)
+            pause = min(_WATCH_RETRY_SECONDS, seconds_left)
             return replace(timed_call, waited=timed_call.waited + pause).retry_after(pause)
         if not self.votes_may_move(details):
-            return timed_call.retry_after(_WATCH_SECONDS)
+            return timed_call.retry_after(_WATCH_RETRY_SECONDS)
         if (approved := self.approved(details)) is None:
-            return timed_call.retry_after(_APPROVAL_SECONDS)
+            return timed_call.retry_after(_APPROVAL_RETRY_SECONDS)
         if not approved:
             return HookReply(HookStatus.FAILED)
         return self._hand_over(timed_call, details)
@@ -86,12 +86,12 @@ class HandoverGate:
         minute before it stops the deployment.
         """
         if not self._has_handover_started(call.deployment) and self._is_alarm_firing(details):
-            return call.retry_after(_ALARM_SECONDS)
+            return call.retry_after(_ALARM_RETRY_SECONDS)
         self.handovers.start(call.deployment, RETURNED, Colour.GREEN)
         reply = self._wait_for_result(call, lambda: self._read_handover_result(call.deployment))
         can_roll_back = reply.status is HookStatus.SUCCEEDED and not details.irreversible
         return (
-            call.retry_after(_ALARM_SECONDS)
+            call.retry_after(_ALARM_RETRY_SECONDS)
             if can_roll_back and self._is_alarm_firing(details)
             else reply
         )
@@ -108,7 +108,8 @@ class HandoverGate:
 
         Waiting for any other alarm would only block the hook until ECS times out and rolls back.
         """
-        watches_alarms = details.revision is not None and not details.ignores_alarms
+        started_by_us = details.revision is not None
+        watches_alarms = started_by_us and not details.ignores_alarms
         return watches_alarms and any(
             alarm.firing and not details.ignores(alarm.name) for alarm in self.alarms.describe()
         )
@@ -137,30 +138,36 @@ class HandoverGate:
     def _is_rolling_back(self, call: HookCall) -> bool:
         """Return whether the hook was invoked for a rollback, asking ECS if the event doesn't
         say."""
-        if call.back is not None:
-            return call.back
+        if call.is_rollback is not None:
+            return call.is_rollback
         details = describe_hook_deployment(self.deployments, call.deployment)
         return details.progress is not Progress.RUNNING
 
     def _wait_for_result(self, call: HookCall, read_result: Callable[[], bool | None]) -> HookReply:
         """Poll ``read_result``, and pass or fail the hook accordingly. If it keeps returning
         ``None``, ask ECS to call again."""
-        deadline = self.clock.now() + _HOLD_SECONDS
+        deadline = self.clock.now() + _MAX_WAIT_SECONDS
         while (passed := read_result()) is None:
             if self.clock.now() >= deadline:
-                return call.retry_after(_AGAIN_SECONDS)
+                return call.retry_after(_HANDOVER_RETRY_SECONDS)
             self.clock.sleep(_PAUSE_SECONDS)
         return HookReply(HookStatus.SUCCEEDED if passed else HookStatus.FAILED)
 
     def _read_handover_result(self, deployment: str) -> bool | None:
-        """Return whether the deployment's handover succeeded, or ``None`` if it has no result
-        yet."""
-        return self.handovers.succeeded(deployment, self.clock.now() - GRACE_SECONDS)
+        """Return whether the deployment's handover succeeded, or ``None`` if it has no result yet.
+
+        A handover that was stopped within the grace period has none, because the watchdog may still
+        resume it.
+        """
+        resumable_since = self.clock.now() - WATCHDOG_GRACE_SECONDS
+        return self.handovers.succeeded(deployment, resumable_since)
 
     def _move_votes_to_blue(self, call: HookCall) -> bool | None:
         """Start a handover to the blue tasks if other members remain and none is running.
 
         Returns ``True`` once only blue tasks are members, and ``None`` until then.
+
+        ``RETURNED`` tells the handover to send no result, because this hook returns it to ECS.
         """
         if self.handovers.state(call.deployment).running:
             return None

@@ -12,9 +12,9 @@ from typing import Any
 
 from quorumshift.domain.deployment.strategy import TEST_SHIFT
 
-FOR, AT = "quorumshift", "at"
+DESCRIPTION_KEY, STARTED_AT_KEY = "quorumshift", "at"
 """Keys of ``hookDetails``: what a deployment of ours is for, with our mark, and when it began."""
-_WAITED, _SINCE = "waited", "since"
+_WAITED_KEY, _SINCE_KEY = "waited", "since"
 
 
 class HookStatus(StrEnum):
@@ -31,21 +31,21 @@ class HookCall:
 
     ``deployment``: id of the service deployment.
     ``stage``: ECS's name for it.
-    ``back``: the deployment is being rolled back, so the new revision gets no traffic any more.
-    ``None``: the call does not say.
-    ``green``: percent of the users that the new revision has.
+    ``is_rollback``: the deployment is being rolled back, so the new revision gets no traffic any
+    more. ``None``: the call does not say.
+    ``green_percent``: percent of the users that the new revision has.
     ``waited``: seconds of AWS's time that earlier responses of this hook have requested.
     ``since``: when it first requested some, in epoch seconds; 0: it has not.
-    ``asked``: what the deployment is for, as its starter wrote into ``hookDetails``.
+    ``request_details``: what the deployment is for, as its starter wrote into ``hookDetails``.
     """
 
     deployment: str
     stage: str
-    back: bool | None = False
-    green: float = 0.0
+    is_rollback: bool | None = False
+    green_percent: float = 0.0
     waited: int = 0
     since: float = 0.0
-    asked: Mapping[str, Any] = field(default_factory=dict)
+    request_details: Mapping[str, Any] = field(default_factory=dict)
 
     @classmethod
     def read(cls, event: Any) -> HookCall | None:
@@ -55,19 +55,19 @@ class HookCall:
         stage, details = str(event["lifecycleStage"]), event.get("executionDetails") or {}
         hook_details = event.get("hookDetails")
         hook_details = hook_details if isinstance(hook_details, dict) else {}
-        waited, since = hook_details.get(_WAITED), hook_details.get(_SINCE)
-        green = _get_green_weight(details, "productionTrafficWeights")
+        waited, since = hook_details.get(_WAITED_KEY), hook_details.get(_SINCE_KEY)
+        green_percent = _get_green_weight(details, "productionTrafficWeights")
         return cls(
             deployment=str(event.get("resourceArn") or "").rpartition("/")[2],
             stage=stage,
-            back=_detect_rollback(stage, details),
-            green=float(green) if isinstance(green, int | float) else 0.0,
+            is_rollback=_detect_rollback(stage, details),
+            green_percent=float(green_percent) if isinstance(green_percent, int | float) else 0.0,
             waited=waited if isinstance(waited, int) else 0,
             since=float(since) if isinstance(since, int | float) else 0.0,
-            asked={
+            request_details={
                 key: hook_details[key]
-                for key in (FOR, AT)
-                if FOR in hook_details and key in hook_details
+                for key in (DESCRIPTION_KEY, STARTED_AT_KEY)
+                if DESCRIPTION_KEY in hook_details and key in hook_details
             },
         )
 
@@ -81,12 +81,12 @@ class HookReply:
     """What a hook returns.
 
     ``status``: the result.
-    ``again``: after so many seconds of AWS's time ECS invokes it again.
+    ``retry_seconds``: after so many seconds of AWS's time ECS invokes it again.
     ``waited``, ``since``: see :class:`HookCall`.
     """
 
     status: HookStatus
-    again: int = 0
+    retry_seconds: int = 0
     waited: int = 0
     since: float = 0.0
 
@@ -98,9 +98,12 @@ class HookReply:
         """
         response: dict[str, Any] = {"hookStatus": self.status.name}
         if self.status is HookStatus.IN_PROGRESS:
-            hook_details = {_WAITED: self.waited, **({_SINCE: self.since} if self.since else {})}
+            hook_details = {
+                _WAITED_KEY: self.waited,
+                **({_SINCE_KEY: self.since} if self.since else {}),
+            }
             response |= {
-                "callBackDelay": self.again,
+                "callBackDelay": self.retry_seconds,
                 "hookDetails": {**(request_details or {}), **hook_details},
             }
         return response

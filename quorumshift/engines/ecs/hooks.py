@@ -8,8 +8,14 @@ from quorumshift.domain.deployment.marks import read_mark
 from quorumshift.domain.deployment.strategy import RECONCILE
 from quorumshift.domain.errors import Transient
 from quorumshift.engines.blue_green import Hook
-from quorumshift.engines.ecs.hook_call import AT, FOR, HookCall, HookReply, HookStatus
-from quorumshift.engines.ecs.listed import OWN_SECONDS
+from quorumshift.engines.ecs.hook_call import (
+    DESCRIPTION_KEY,
+    STARTED_AT_KEY,
+    HookCall,
+    HookReply,
+    HookStatus,
+)
+from quorumshift.engines.ecs.listed import MAX_MARK_AGE_SECONDS
 from quorumshift.logs import logger
 from quorumshift.names import HOOKS
 from quorumshift.usecases.hooks import HookInvocation
@@ -32,13 +38,13 @@ def handle_hook_event(hook: Hook, event: Any) -> dict[str, Any]:
     except Exception as error:  # noqa: BLE001 # ECS takes an exception for a failed hook
         reason = f"{type(error).__name__}: {error}"
         logger.error("The %s hook failed: %s", call.stage, reason)
-        guards_votes = call.back is not False or call.stage == RECONCILE
+        guards_votes = call.is_rollback is not False or call.stage == RECONCILE
         if guards_votes or isinstance(error, Transient):
             reply = call.retry_after(_RETRY_SECONDS)
         else:
             hook.log_failure(call.deployment, reason)
             reply = HookReply(HookStatus.FAILED)
-    return reply.document(call.asked)
+    return reply.document(call.request_details)
 
 
 def _allows_degraded(hook: Hook, call: HookCall) -> bool:
@@ -48,10 +54,13 @@ def _allows_degraded(hook: Hook, call: HookCall) -> bool:
     At the first hook, ECS may not show our mark anywhere else yet. The mark must be recent, because
     the service keeps it for later deployments that other tools start.
     """
-    mark = read_mark(str(call.asked.get(FOR, "")))
+    mark = read_mark(str(call.request_details.get(DESCRIPTION_KEY, "")))
     if mark is None or not mark.allows_degraded:
         return False
-    return hook.handover_ports().clock.now() - float(call.asked.get(AT) or 0) <= OWN_SECONDS
+    return (
+        hook.handover_ports().clock.now() - float(call.request_details.get(STARTED_AT_KEY) or 0)
+        <= MAX_MARK_AGE_SECONDS
+    )
 
 
 def _run_hook(hook: Hook, call: HookCall) -> HookReply:
@@ -60,8 +69,14 @@ def _run_hook(hook: Hook, call: HookCall) -> HookReply:
         from quorumshift.engines.ecs.handover_gate import HandoverGate
 
         return HandoverGate(*hook.handover_ports()).answer(call)
-    degraded = _allows_degraded(hook, call)
-    result = hook.run(HookInvocation(call.deployment, "", call.green, call.asked, degraded))
+    invocation = HookInvocation(
+        call.deployment,
+        execution="",
+        green_percent=call.green_percent,
+        request_details=call.request_details,
+        allows_degraded=_allows_degraded(hook, call),
+    )
+    result = hook.run(invocation)
     if not result["answered"]:
         return call.retry_after(_RETRY_SECONDS)
     return HookReply(HookStatus.SUCCEEDED if result["passed"] else HookStatus.FAILED)

@@ -13,8 +13,8 @@ from quorumshift.adapters.aws.client import chunks, code, every
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.domain.deployment.existing_service import is_of_codedeploy
 from quorumshift.domain.deployment.marks import Mark, read_mark
-from quorumshift.domain.deployment.progress import ASKED
-from quorumshift.engines.ecs.hook_call import AT, FOR
+from quorumshift.domain.deployment.progress import REQUEST_DETAILS_KEY
+from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
 from quorumshift.ports.deployments import Evidence
 
 LoggedDetails = Callable[[str], Mapping[str, Any]]
@@ -23,7 +23,7 @@ LoggedDetails = Callable[[str], Mapping[str, Any]]
 ROLLING_BACK = ("ROLLBACK_REQUESTED", "ROLLBACK_IN_PROGRESS")
 ACTIVE = ("PENDING", "IN_PROGRESS", "STOP_REQUESTED", *ROLLING_BACK)
 """ECS's statuses of a deployment that has not ended."""
-OWN_SECONDS = 60.0
+MAX_MARK_AGE_SECONDS = 60.0
 """A service keeps its ``hookDetails``. So a later deployment of somebody else has our mark too.
 Ours is the first one, and was created within so many seconds of the time in the details."""
 _PAGE_SIZE, _BATCH_SIZE = 100, 20
@@ -44,12 +44,14 @@ class ListedDeployments:
         self, ecs: Any, cluster: str, service: str, logged: LoggedDetails = lambda _: {}
     ) -> None:
         self._ecs = ecs
-        self._logged = logged
+        self._read_logged_details = logged
         self._service_arguments = {"cluster": cluster, "service": service}
 
     def service(self, *, whole: bool = False) -> dict[str, Any]:
-        """Describe the ECS service, passing ``whole`` to ``active_service.describe``. Raises
-        ``MissingResource``."""
+        """Describe the ECS service. Raises ``MissingResource``.
+
+        With ``whole``, the result keeps the fields that our version of botocore doesn't know.
+        """
         return active_service.describe(self._ecs, **self._service_arguments, whole=whole)
 
     def build_arn(self, deployment: str) -> str:
@@ -112,13 +114,13 @@ class ListedDeployments:
         hook_details = [
             entry["hookDetails"] for entry in hooks if isinstance(entry.get("hookDetails"), dict)
         ]
-        details = next((entry for entry in hook_details if FOR in entry), None)
+        details = next((entry for entry in hook_details if DESCRIPTION_KEY in entry), None)
         if details is None and not hook_details:
-            details = self._logged(get_deployment_id(deployment))
+            details = self._read_logged_details(get_deployment_id(deployment))
         if not details:
             return ""
-        age = deployment["createdAt"].timestamp() - float(details.get(AT) or 0)
-        return str(details[FOR]) if abs(age) <= OWN_SECONDS else ""
+        age = deployment["createdAt"].timestamp() - float(details.get(STARTED_AT_KEY) or 0)
+        return str(details[DESCRIPTION_KEY]) if abs(age) <= MAX_MARK_AGE_SECONDS else ""
 
     def mark(self, details: Mapping[str, Any]) -> Mark | None:
         """Return the mark that identifies the deployment's execution and options, or ``None`` if it
@@ -142,7 +144,9 @@ def build_details_reader(evidence: Callable[[], Evidence]) -> LoggedDetails:
     def read_details(deployment: str) -> Mapping[str, Any]:
         """Return the first ``hookDetails`` in the deployment's evidence log, or an empty
         mapping."""
-        logged = (result.evidence.get(ASKED) for result in evidence().read(deployment))
+        logged = (
+            result.evidence.get(REQUEST_DETAILS_KEY) for result in evidence().read(deployment)
+        )
         return next(filter(None, logged), {})
 
     return read_details
@@ -157,7 +161,7 @@ class ServiceRevisions:
     """The revisions of one service, each with the id that its tasks are ``startedBy``."""
 
     def __init__(self, ecs: Any, cluster: str, service: str) -> None:
-        self._listed = ListedDeployments(ecs, cluster, service)
+        self._reader = ListedDeployments(ecs, cluster, service)
 
     def __call__(self, service: Mapping[str, Any]) -> list[dict[str, Any]]:
         """Present the service's revisions as task sets, so that both engines can discover tasks
@@ -180,7 +184,7 @@ class ServiceRevisions:
             if oldest
             else {}
         )
-        deployments = self._listed.list_summaries(**since)
+        deployments = self._reader.list_summaries(**since)
         if deployments:
             serving = self._find_serving_revision(deployments[0]["serviceDeploymentArn"], running)
         else:  # the last one is long ago
@@ -207,7 +211,7 @@ class ServiceRevisions:
         rollback, it's the previous revision or, if ECS lists none, any other revision with running
         tasks.
         """
-        details = next(self._listed.describe_all([newest_arn]), None)
+        details = next(self._reader.describe_all([newest_arn]), None)
         if details is None:
             return ""
         target, sources = (

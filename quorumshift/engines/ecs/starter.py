@@ -23,7 +23,7 @@ from quorumshift.domain.deployment.existing_service import ExistingService, is_o
 from quorumshift.domain.deployment.marks import Mark, describe
 from quorumshift.domain.deployment.strategy import RECONCILE, parse_strategy, stage_of_hook
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
-from quorumshift.engines.ecs.hook_call import AT, FOR
+from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
 from quorumshift.engines.ecs.listed import (
     ACTIVE,
     ListedDeployments,
@@ -83,7 +83,7 @@ class ServiceStarter:
             return StartedDeployment(mine, adopted=True)
         earlier = self._ids(since)
         self._refuse_other()
-        details = {FOR: describe(description, mark), AT: self._clock.now()}
+        details = {DESCRIPTION_KEY: describe(description, mark), STARTED_AT_KEY: self._clock.now()}
         service = self._listed.service(whole=True)
         lacking = self._takeover.lacking(service, task_definition) if self._takeover else {}
         configuration = self._configuration(
@@ -161,7 +161,10 @@ class ServiceStarter:
         """The service's deployment configuration (``has``), with our mark, this deployment's
         traffic strategy, and its alarms on or off. Raises ``DeploymentRefused`` if it has no
         hook of ours, and ``Transient`` if it has our mark already."""
-        if any(_details(one).get(FOR) == details[FOR] for one in has.get("lifecycleHooks") or ()):
+        if any(
+            _details(one).get(DESCRIPTION_KEY) == details[DESCRIPTION_KEY]
+            for one in has.get("lifecycleHooks") or ()
+        ):
             raise Transient(_LISTED_LATE)
         if self._takeover:
             has = self._takeover.guarded(has)

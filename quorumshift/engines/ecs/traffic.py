@@ -18,8 +18,8 @@ class ServiceRules:
         """``listener`` is the production listener's ARN, which replaces the rule's ARN while the
         service still uses CodeDeploy."""
         self._listener = listener
-        self._listed = ListedDeployments(ecs, cluster, service)
-        self._name = service
+        self._reader = ListedDeployments(ecs, cluster, service)
+        self._service_name = service
 
     def production(self) -> str:
         """Return the production rule's ARN, or the listener's while the service still uses
@@ -27,7 +27,7 @@ class ServiceRules:
 
         Raises ``MissingResource``.
         """
-        if self._listener and is_of_codedeploy(self._listed.service()):
+        if self._listener and is_of_codedeploy(self._reader.service()):
             return self._listener
         return self._find_rule("productionListenerRule")
 
@@ -38,23 +38,23 @@ class ServiceRules:
     def _find_rule(self, key: str) -> str:
         """Return the rule ARN under ``key`` in the service's load balancer settings, or raise
         ``MissingResource``."""
-        service = self._listed.service()
+        service = self._reader.service()
         if is_of_codedeploy(service):
             raise MissingResource(
-                f"{self._name} still uses CodeDeploy; run `quorumshift deploy` to migrate it to "
-                "the ecs engine"
+                f"{self._service_name} still uses CodeDeploy; run `quorumshift deploy` to migrate "
+                "it to the ecs engine"
             )
         for balancer in service.get("loadBalancers") or ():
             if rule := (balancer.get("advancedConfiguration") or {}).get(key):
                 return str(rule)
-        raise MissingResource(f"service {self._name} has no {key}; deploy the stack again")
+        raise MissingResource(f"service {self._service_name} has no {key}; deploy the stack again")
 
 
 class ServiceShifts:
     """Implements ``ports.TrafficPlan``. ``minutes``: how long green serves before blue may stop."""
 
     def __init__(self, minutes: int) -> None:
-        self._minutes = minutes
+        self._termination_minutes = minutes
 
     def steps(self, config: str) -> tuple[TrafficStep, ...]:
         """Return a strategy's traffic steps. Raises ``InvalidRequest`` if ECS has no such
@@ -66,4 +66,4 @@ class ServiceShifts:
 
     def termination_minutes(self) -> int:
         """Return how many minutes the blue tasks keep running after the traffic has shifted."""
-        return self._minutes
+        return self._termination_minutes

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.observation import quorum
-from quorumshift.domain.deployment.budgets import ROOM_SECONDS
+from quorumshift.domain.deployment.budgets import PREEMPTION_TIMEOUT_SECONDS
 from tests.crash.invariants import Watcher
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.rolling.scheduler import (
@@ -504,7 +504,10 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
     if idle and succeeded:
         yield "again", f"{one.name} reported a deployment that was over before it started"
     outage = any(fault.api and fault.seconds > 600 for fault in world.schedule)
-    if one.states.count("WaitForRoom") * world.settings.poll_seconds >= ROOM_SECONDS and not outage:
+    if (
+        one.states.count("WaitForRoom") * world.settings.poll_seconds >= PREEMPTION_TIMEOUT_SECONDS
+        and not outage
+    ):
         yield "stalled", f"{one.name} waited for a rollback that nobody made"
     verdict = (one.data or {}).get("verification") or {"decision": "proceed"}
     passed = any(re.search("Raft cluster +pass", text) for text in last.values())

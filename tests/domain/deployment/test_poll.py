@@ -21,7 +21,7 @@ from quorumshift.domain.deployment.approval import (
     asking_for_handover,
 )
 from quorumshift.domain.deployment.budgets import (
-    MOST_FAILED,
+    MAX_FAILED_POLLS,
     no_failed_polls,
 )
 from quorumshift.domain.deployment.marks import make_room
@@ -441,5 +441,5 @@ def test_the_counts_are_where_the_rendered_state_machine_looks_for_them() -> Non
 
 
 def test_too_many_end_the_rollout_also_if_the_last_error_is_not_known() -> None:
-    assert DeployState.read({"missed": {"looks": MOST_FAILED - 1}}).error is None
-    assert DeployState.read({"missed": {"looks": MOST_FAILED}}).error == CaughtError()
+    assert DeployState.read({"missed": {"looks": MAX_FAILED_POLLS - 1}}).error is None
+    assert DeployState.read({"missed": {"looks": MAX_FAILED_POLLS}}).error == CaughtError()

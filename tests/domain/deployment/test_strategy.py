@@ -10,8 +10,8 @@ from quorumshift.domain.deployment.progress import StageStatus
 from quorumshift.domain.deployment.strategy import (
     BLUE_GREEN,
     CANARY,
-    GUARDED,
     LINEAR,
+    VOTE_RETURN_STAGES,
     Strategy,
     minutes_in_all,
     parse_strategy,
@@ -113,8 +113,8 @@ ALL = (
 
 def test_every_hook_has_a_stage_at_which_ecs_asks() -> None:
     asked = [stage_of_hook(hook) for hook in HOOKS]
-    assert len({*asked, *GUARDED}) == len(HOOKS) + len(GUARDED)
-    assert {*asked, *GUARDED} <= {*HOOK_STAGES}
+    assert len({*asked, *VOTE_RETURN_STAGES}) == len(HOOKS) + len(VOTE_RETURN_STAGES)
+    assert {*asked, *VOTE_RETURN_STAGES} <= {*HOOK_STAGES}
 
 
 @pytest.mark.parametrize(

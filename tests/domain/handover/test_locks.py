@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Membershi
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, pace
 from quorumshift.domain.handover.locks import (
-    RENEWED_TIMES,
+    RENEWALS_PER_LOCK,
     SHORTEST_MINUTES,
     is_locked,
     is_pinned,
@@ -172,7 +172,7 @@ def test_the_shortest_lock_lasts_for_three_of_the_slowest_looks() -> None:
     for asked, deadline in ((300, 180 * 60), (300, longest), (5, longest)):
         loops = [(each, EVENTS_PER_POLL) for each in (BUILD_DEADLINE_SECONDS, deadline, deadline)]
         apart = pace(asked, loops) + 360
-        assert RENEWED_TIMES * apart <= SHORTEST_MINUTES * 60
+        assert RENEWALS_PER_LOCK * apart <= SHORTEST_MINUTES * 60
 
 
 def test_the_shortest_lock_outlasts_a_handover() -> None:

@@ -18,7 +18,7 @@ from quorumshift.domain.deployment.progress import (
 )
 from quorumshift.domain.recovery.rollback import (
     ATTEMPTS,
-    GRACE,
+    ROLLBACK_START_SECONDS,
     EndedHandover,
     Recovery,
     ReverseHandovers,
@@ -83,7 +83,12 @@ ALONE = replace(STOPPED, undone_by=None)
             "the rollback has not started",
         ),
         (
-            {"deployment": ALONE, "undo": None, "cluster": cluster(green=GREEN), "waited": GRACE},
+            {
+                "deployment": ALONE,
+                "undo": None,
+                "cluster": cluster(green=GREEN),
+                "waited": ROLLBACK_START_SECONDS,
+            },
             "failed",
             "3 green tasks are still running",
         ),

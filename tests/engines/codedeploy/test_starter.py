@@ -26,7 +26,7 @@ def starter(codedeploy: Client, brought: list[str] | None = None) -> CodeDeployS
         "sample",
         hooks={"BeforeInstall": "sample-before-install"},
         blueprint=lambda: Blueprint("app", 8080, None, None, ()),
-        brought_alarms=brought,
+        added_alarms=brought,
     )
 
 

@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Alarm, Progress
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
-from quorumshift.domain.recovery.periodic import GRACE_SECONDS
+from quorumshift.domain.recovery.periodic import WATCHDOG_GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import ReverseHandovers
 from quorumshift.engines.ecs.handover_gate import HandoverGate
 from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
@@ -76,7 +76,7 @@ def test_green_is_watched_before_the_votes_move(
 ) -> None:
     call, pauses = replace(LAST, waited=0), []
     while (reply := votes.answer(call)).waited != call.waited:
-        pauses.append(reply.again)
+        pauses.append(reply.retry_seconds)
         call = replace(call, waited=reply.waited)
         assert bool(handovers.started) is (call.waited == 0)
         if call.waited == 300:
@@ -93,7 +93,7 @@ def test_a_day_of_watching_leaves_the_votes_their_hour(
     while not handovers.started:
         reply = votes.answer(call)
         call = replace(call, waited=reply.waited, since=reply.since)
-        service.cluster.now += reply.again + 4
+        service.cluster.now += reply.retry_seconds + 4
     assert 0 <= service.clock.now() - began - 1380 * 60 <= 120
 
 
@@ -118,7 +118,7 @@ def test_no_handover_begins_while_an_alarm_rings(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, irreversible: bool
 ) -> None:
     reply = answer_in_alarm(votes, service, irreversible=irreversible)
-    assert (reply.status, reply.waited, reply.again) == (HookStatus.IN_PROGRESS, 300, 15)
+    assert (reply.status, reply.waited, reply.retry_seconds) == (HookStatus.IN_PROGRESS, 300, 15)
     assert not handovers.started
     votes.answer(LAST)
     assert handovers.started
@@ -128,7 +128,7 @@ def test_a_handover_that_runs_is_followed_though_an_alarm_rings(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.running, began = True, service.clock.now()
-    assert answer_in_alarm(votes, service).again == 5
+    assert answer_in_alarm(votes, service).retry_seconds == 5
     assert service.clock.now() > began, "it waited for the handover's end"
 
 
@@ -137,7 +137,7 @@ def test_blue_does_not_end_while_an_alarm_rings(
 ) -> None:
     handovers.ends = True
     reply = answer_in_alarm(votes, service)
-    assert (reply.status, reply.waited, reply.again) == (HookStatus.IN_PROGRESS, 300, 15)
+    assert (reply.status, reply.waited, reply.retry_seconds) == (HookStatus.IN_PROGRESS, 300, 15)
     assert votes.answer(LAST) == YES
 
 
@@ -182,7 +182,7 @@ def test_on_the_way_forward_the_shift_is_free(votes: HandoverGate) -> None:
 def test_green_ends_when_its_vote_is_back(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, stage: str
 ) -> None:
-    call = HookCall(DEPLOYMENT, stage, back=True)
+    call = HookCall(DEPLOYMENT, stage, is_rollback=True)
     assert votes.answer(call) == YES
     service.raft.admit("g1", ["b1"])
     assert votes.answer(call).status is HookStatus.IN_PROGRESS
@@ -196,14 +196,14 @@ def test_if_the_call_does_not_say_which_way_it_goes_the_deployment_does(
 ) -> None:
     service.raft.admit("g1", ["b1"])
     service.rollout = replace(service.rollout, progress=progress)
-    reply = votes.answer(HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", back=None))
+    reply = votes.answer(HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", is_rollback=None))
     assert (reply == YES) is (progress is Progress.RUNNING)
 
 
 def test_without_a_quorum_nothing_ends(votes: HandoverGate, service: MemoryService) -> None:
     for address in ("b1", "b2"):
         service.kill(address)
-    call = HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", back=True)
+    call = HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", is_rollback=True)
     assert votes.answer(call).status is HookStatus.IN_PROGRESS
 
 
@@ -211,12 +211,12 @@ def test_the_last_pause_is_what_is_left_of_the_watch(
     votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
     reply = votes.answer(replace(LAST, waited=299))
-    assert (reply.again, reply.waited, handovers.started) == (1, 300, [])
+    assert (reply.retry_seconds, reply.waited, handovers.started) == (1, 300, [])
 
 
 @pytest.mark.parametrize(
     ("ago", "status", "took"),
-    [(0, HookStatus.IN_PROGRESS, 50), (GRACE_SECONDS - 7, HookStatus.FAILED, 7)],
+    [(0, HookStatus.IN_PROGRESS, 50), (WATCHDOG_GRACE_SECONDS - 7, HookStatus.FAILED, 7)],
 )
 def test_a_call_waits_a_while_whether_the_watchdog_resumes_a_stopped_handover(
     votes: HandoverGate, handovers: MemoryHandovers, ago: float, status: HookStatus, took: float

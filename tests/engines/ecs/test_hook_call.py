@@ -53,7 +53,7 @@ def test_in_a_rollback_the_users_weights_may_tell_it_alone() -> None:
     call["executionDetails"]["productionTrafficWeights"] = {TARGET: 0, SOURCE: 100}
     found = HookCall.read(call)
     assert found is not None
-    assert found.back
+    assert found.is_rollback
 
 
 def test_the_next_call_knows_how_long_was_waited() -> None:
@@ -62,7 +62,7 @@ def test_the_next_call_knows_how_long_was_waited() -> None:
     assert told["callBackDelay"] == 60
     stage = "POST_PRODUCTION_TRAFFIC_SHIFT"
     again = HookCall.read(event(stage, hookDetails=told["hookDetails"]))
-    assert again == HookCall("NCWG-aa_1", stage, waited=120, asked=asked)
+    assert again == HookCall("NCWG-aa_1", stage, waited=120, request_details=asked)
 
 
 @pytest.mark.parametrize("details", [None, "text", [], {"waited": "long"}, {"other": 1}])
@@ -101,4 +101,4 @@ def test_only_details_with_our_key_say_what_a_deployment_is_for() -> None:
     ours = {"quorumshift": "release-42"}
     for details, asked in ((ours, ours), ({"at": "noon"}, {})):
         call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
-        assert call == HookCall("NCWG-aa_1", "PRE_SCALE_UP", asked=asked)
+        assert call == HookCall("NCWG-aa_1", "PRE_SCALE_UP", request_details=asked)

@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.engines.ecs.deployments import ServiceDeployments
-from quorumshift.engines.ecs.hook_call import AT, FOR
+from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
 from quorumshift.engines.ecs.listed import ServiceRevisions
 from tests.adapters.aws.api import Api
 
@@ -31,7 +31,10 @@ def described(serviceDeploymentArns: list[str]) -> dict[str, Any]:
     found = []
     for arn in serviceDeploymentArns:
         number = int(arn.rpartition("/")[2])
-        told = {FOR: f"[quorumshift {number:012x} r{number}]", AT: created(number).timestamp()}
+        told = {
+            DESCRIPTION_KEY: f"[quorumshift {number:012x} r{number}]",
+            STARTED_AT_KEY: created(number).timestamp(),
+        }
         configuration = {"lifecycleHooks": [{"hookDetails": told}]}
         found.append({**brief(number), "deploymentConfiguration": configuration})
     return {"serviceDeployments": found}

@@ -11,7 +11,7 @@ import botocore.session
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.deployment.marks import mark_for
-from quorumshift.engines.ecs.hook_call import AT, FOR
+from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
 from quorumshift.engines.ecs.listed import ListedDeployments
 from quorumshift.engines.ecs.starter import ServiceStarter
 from tests.adapters.aws.loopback import Reply, client, serving
@@ -88,7 +88,7 @@ def old_client(url: str) -> Client:
 
 
 def test_weights_and_the_mark_are_read_with_an_sdk_that_knows_neither() -> None:
-    hook = {**HOOK, "hookDetails": {FOR: "why", AT: 5.0}}
+    hook = {**HOOK, "hookDetails": {DESCRIPTION_KEY: "why", STARTED_AT_KEY: 5.0}}
     described = {
         "serviceDeploymentArn": DEPLOYMENT,
         "createdAt": 5.0,

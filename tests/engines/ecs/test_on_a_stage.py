@@ -26,7 +26,7 @@ from quorumshift.domain.errors import (
     Transient,
 )
 from quorumshift.engines.ecs.deployments import ServiceAlarms, ServiceDeployments
-from quorumshift.engines.ecs.hook_call import FOR, HookCall
+from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, HookCall
 from quorumshift.engines.ecs.listed import ListedDeployments, ServiceRevisions, get_deployment_id
 from quorumshift.engines.ecs.starter import ServiceStarter
 from quorumshift.engines.ecs.traffic import ServiceRules
@@ -326,7 +326,10 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
         ours.start(execution)
     (call,) = filter(
         None,
-        map(HookCall.read, until(lambda: [e for e in hook.asked() if FOR in e["hookDetails"]])[:1]),
+        map(
+            HookCall.read,
+            until(lambda: [e for e in hook.asked() if DESCRIPTION_KEY in e["hookDetails"]])[:1],
+        ),
     )
     ours.told[deployment] = call.asked
     assert ours.deployments.of_execution(execution, ours.began) == deployment

@@ -125,7 +125,9 @@ def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision(monkey
         event = {"request": {"deploymentConfig": "rolling"}}
         monkeypatch.setattr(state, "deployments", lambda _: w.deployments)
         monkeypatch.setattr(state, "wiring", lambda: w)
-        monkeypatch.setattr(state, "register", lambda *_: registered.append(name) or found)
+        monkeypatch.setattr(
+            state, "register_for_one_service", lambda *_: registered.append(name) or found
+        )
         return state.handler(event, None)
 
     assert register("a")["to"].endswith("/a:7")
