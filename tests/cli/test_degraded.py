@@ -10,7 +10,7 @@ from quorumshift.config import Deployment
 from quorumshift.domain.releases import StackRelease
 from quorumshift.domain.request.request import KEYS, Request
 from tasks.wiring import wiring
-from tests.crash.scripted import B2, B3
+from tests.crash.scripted import BLUE_2, BLUE_3
 from tests.engines.rolling.terminal import terminal
 
 
@@ -29,13 +29,13 @@ def gather(**options):
 
 
 def test_the_preview_names_the_override_and_then_accepts_it(world):
-    world.silence(B2)
+    world.make_unresponsive(BLUE_2)
     assert "--allow-degraded" in gather().refusals[0]
     assert gather(allow_degraded=True).refusals == ()
 
 
 def test_the_preview_neither_accepts_nor_names_the_override_without_a_quorum(world):
-    world.silence(B2, B3)
+    world.make_unresponsive(BLUE_2, BLUE_3)
     shown = gather(allow_degraded=True)
     text = " ".join((*shown.refusals, *shown.notes))
     assert "not confirmed by a quorum" in text

@@ -22,7 +22,7 @@ from tests.config.files import IN_THE_CLEAR
 from tests.crash.bootstrap import KINDS, BootstrapWorld
 from tests.crash.faults import read
 from tests.crash.functions import Clock
-from tests.crash.scripted import B1, B2, B3, G1
+from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN_1
 from tests.report.matching import fitting
 from tests.usecases.recovery import MemoryRestart, MemorySnapshots
 
@@ -55,7 +55,7 @@ def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRes
     restart = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
     monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda _: restart)
     monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: Lambda())
-    world.lose(B2, B3)
+    world.lose(BLUE_2, BLUE_3)
     world.sleep(20)
     return restart
 
@@ -78,15 +78,15 @@ def test_it_shows_what_may_be_lost_asks_twice_and_does_it(
     said = capsys.readouterr()
     for text in (
         "The quorum is lost: 1 of 3 voters responded",
-        f"{B2} is gone",
+        f"{BLUE_2} is gone",
         "What may be lost:",
-        f"Writes that reached only {B2} and {B3} will be permanently lost.",
-        f"Start {B1} as a single-node cluster? [y/N]",
+        f"Writes that reached only {BLUE_2} and {BLUE_3} will be permanently lost.",
+        f"Start {BLUE_1} as a single-node cluster? [y/N]",
         "Type the service name",
     ):
         assert text in said.err
-    assert f"{B1} is now the leader of a single-node cluster" in said.out
-    assert restart.asked == [B1]
+    assert f"{BLUE_1} is now the leader of a single-node cluster" in said.out
+    assert restart.asked == [BLUE_1]
     assert len(world.handovers) == 1, "the others join"
     assert main(["recover"]) == 0
     assert "The cluster has a quorum" in capsys.readouterr().out
@@ -98,7 +98,7 @@ def test_if_all_is_lost_it_goes_back_to_the_last_snapshot(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    world.lose(B1)
+    world.lose(BLUE_1)
     world.sleep(20)
     assert main(["recover"]) == 4
     assert "restore from a snapshot" in capsys.readouterr().out
@@ -137,9 +137,9 @@ def test_the_data_of_the_voter_are_saved_before_it_starts_again(
 ) -> None:
     assert main(["recover", "--confirm", "sample"]) == 0
     ((name, data),) = kept.saved.items()
-    assert data == f"of {B1}".encode()
+    assert data == f"of {BLUE_1}".encode()
     assert f"saved: {name}" in capsys.readouterr().err
-    assert restart.asked == [B1]
+    assert restart.asked == [BLUE_1]
 
 
 def test_a_snapshot_after_a_loss_is_restored_only_with_a_warning_and_another_can_be_chosen(
@@ -151,7 +151,7 @@ def test_a_snapshot_after_a_loss_is_restored_only_with_a_warning_and_another_can
     chosen = ["recover", "--confirm", "sample", "--snapshot", good, "--output", "json"]
     assert main(chosen) == 2
     assert "a voter still has its data" in capsys.readouterr().err
-    world.lose(B1)
+    world.lose(BLUE_1)
     world.sleep(20)
     assert main(["recover"]) == 4
     said = capsys.readouterr().err
@@ -174,11 +174,11 @@ def test_if_they_cannot_be_saved_nothing_changes(
     monkeypatch.setattr(kept, "save", full)
     assert main(["recover", "--confirm", "sample"]) == 1
     said = capsys.readouterr().err
-    assert f"Could not save a snapshot from {B1}, so nothing was changed" in said
+    assert f"Could not save a snapshot from {BLUE_1}, so nothing was changed" in said
     assert "S3 refused it" in said
     assert restart.asked == []
     assert main(["recover", "--confirm", "sample", "--no-snapshot"]) == 0
-    assert restart.asked == [B1]
+    assert restart.asked == [BLUE_1]
 
 
 @pytest.mark.parametrize(
@@ -207,11 +207,11 @@ def test_a_script_confirms_with_the_name_of_the_service(
     assert main(["recover", "--output", "json"]) == 4
     out, err = capsys.readouterr()
     assert "add --confirm sample" in err
-    assert fitting("recover", out)["plan"]["address"] == B1
+    assert fitting("recover", out)["plan"]["address"] == BLUE_1
     assert main(["recover", "--confirm", "other"]) == 4
     assert restart.asked == []
     assert main(["recover", "--confirm", "sample"]) == 0
-    assert restart.asked == [B1]
+    assert restart.asked == [BLUE_1]
 
 
 def test_static_membership_has_no_recovery(capsys: pytest.CaptureFixture[str]) -> None:
@@ -223,7 +223,7 @@ def test_static_membership_has_no_recovery(capsys: pytest.CaptureFixture[str]) -
 def test_while_a_quorum_may_come_back_nobody_is_asked(
     world, restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    world.task(G1).address = B3  # ECS had not listed it for a moment
+    world.task(GREEN_1).address = BLUE_3  # ECS had not listed it for a moment
     assert main(["recover", "--confirm", "sample"]) == 4
     assert "The quorum may be intact" in capsys.readouterr().out
     assert restart.asked == []
@@ -256,7 +256,7 @@ def test_whoever_does_not_hear_the_end_is_told_that_it_may_have_been_done(
     monkeypatch.setattr(Lambda, "invoke", unheard)
     assert main(["recover", "--confirm", "sample"]) == code
     said = capsys.readouterr().err
-    assert f"{B1} may have started a new cluster or may still do so" in said
+    assert f"{BLUE_1} may have started a new cluster or may still do so" in said
     assert "Do not stop that task" in said
 
 
@@ -290,7 +290,7 @@ def test_functions_that_lambda_has_made_inactive_are_waited_for(
 ) -> None:
     refusing(monkeypatch, refusal(code, "Invoke", status), 3)
     assert main(["recover", "--confirm", "sample"]) == 0
-    assert (len(kept.saved), restart.asked) == (1, [B1])
+    assert (len(kept.saved), restart.asked) == (1, [BLUE_1])
     assert capsys.readouterr().err.count("waiting for Lambda to reactivate the idle function") == 2
 
 

@@ -22,7 +22,7 @@ DEGRADED_ENGINES = tuple(
     for engine in ("codedeploy:", "ecs:", "ecs:again,early,")
     for condition in CONDITIONS
 )
-FIX = {"image": IMAGE, "allowDegraded": True}
+ALLOW_DEGRADED_REQUEST = {"image": IMAGE, "allowDegraded": True}
 _RECOVERS_SECONDS = 600.0
 
 
@@ -48,7 +48,7 @@ class DegradedWorld(Scripted):
 
     def __init__(self, *args, engine: str, **options) -> None:
         super().__init__(*args, engine=engine, **options)
-        self.request = dict(FIX)
+        self.request = dict(ALLOW_DEGRADED_REQUEST)
         self.old = self.service.primary
         self.hung: set[str] = set()
         self._is_broken = True
@@ -58,7 +58,7 @@ class DegradedWorld(Scripted):
         failing = [task.address for task in self.old.tasks[1 : (self.size + 1) // 2]]
         if self._condition == "hung":
             self.hung = set(failing)
-            self.silence(*failing)
+            self.make_unresponsive(*failing)
         else:
             self.lose(*failing)
         self.hub.after(self.crash_seconds, self._crash_or_recover)

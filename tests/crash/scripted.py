@@ -9,8 +9,8 @@ from __future__ import annotations
 import json
 import os
 from collections import Counter
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any
 from unittest import mock
@@ -26,15 +26,21 @@ from tests.crash.hub import FOREVER
 from tests.crash.machines import DEPLOY, HANDOVER, Execution, definition
 from tests.crash.service import LOST, Task
 from tests.crash.world import FIRST, World
-from tests.sample import EXECUTION, REPOSITORY
+from tests.sample import DEFINITION, EXECUTION, REPOSITORY
 from tests.workflows.interpreter import place, run, through_json
 
-B1, B2, B3 = BLUE = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
-G1, G2, G3 = GREEN = ("10.1.0.1", "10.1.0.2", "10.1.0.3")
+BLUE_1, BLUE_2, BLUE_3 = BLUE = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
+GREEN_1, GREEN_2, GREEN_3 = GREEN = ("10.1.0.1", "10.1.0.2", "10.1.0.3")
 DEPLOYMENT = "d-000000001"
+HANDOVER_TO_GREEN, HANDOVER_TO_BLUE = "green", "blue-1"
+"""The keys of ``Scripted.handovers`` for the first handover in each direction."""
+AFTER_BAKE = {"hookDetails": {"waited": 300}}
+"""The part of ECS's event that tells the last hook that green has served for five minutes."""
+HAD_DEPLOYMENT = "touched"
+"""The key in a cleanup's result that says whether the execution had created a deployment."""
 IMAGE = f"{REPOSITORY}@sha256:{'3' * 64}"
 """What does not run yet: it becomes revision 12."""
-DOWN, DENIED = refusal("InternalError", status=500), refusal("AccessDeniedException")
+SERVER_ERROR, ACCESS_DENIED = refusal("InternalError", status=500), refusal("AccessDeniedException")
 NO_FINAL_NOTIFICATION = f"told {FIRST}"
 """The invariant check that fails if the first execution's result is never sent."""
 
@@ -43,7 +49,7 @@ Before = Callable[["Scripted", str, int], object]
 the world, or raise in place of the function."""
 
 
-class Dead(Exception):
+class FunctionCrash(Exception):
     """The process of a function has ended. ``asl``: the error that Step Functions makes of it."""
 
     asl = "Runtime.ExitError"
@@ -72,6 +78,54 @@ class Scripted(World):
         operations[operation] = answers
         return lambda: operations.update({operation: before[operation]})
 
+    def fail_once(self, call: str, error: Exception) -> None:
+        """Make only the next call of ``api.operation`` raise ``error``."""
+
+        def fail(**_: Any) -> Exception:
+            restore()
+            return error
+
+        restore = self.answer(call, fail)
+
+    def delay_logs(self, seconds: float) -> None:
+        """Make each new log entry readable only after this delay."""
+        put = self.aws.operations["logs"]["put_log_events"]
+
+        def put_later(**request: Any) -> dict[str, Any]:
+            self.after_seconds(seconds, lambda: put(**request))
+            return {}
+
+        self.answer("logs.put_log_events", put_later)
+
+    def after_seconds(self, seconds: float, action: Callable[[], object]) -> None:
+        """Schedule ``action`` for this many simulated seconds from now."""
+        self.hub.after(seconds, action)
+
+    def run_for(self, seconds: float) -> None:
+        """Run the simulation for this long, or until nothing is scheduled."""
+        self.run_until(lambda: False, timeout=seconds)
+
+    def run_until(self, condition: Callable[[], bool], timeout: float) -> None:
+        """Run the simulation until ``condition`` is true. A timeout isn't an error."""
+        self.hub.run(condition, timeout)
+
+    @contextmanager
+    def checking_invariants(self) -> Iterator[None]:
+        """Connect the handlers to this simulation. Afterwards, shut it down and assert that no
+        invariant was violated."""
+        with self._wired():
+            yield
+            self.hub.close()
+        assert self.watcher.wrong == {}, self.watcher.wrong
+
+    def deploy_with_another_tool(self) -> None:
+        """Create a deployment of the old revision that belongs to no execution."""
+        self.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
+
+    def execution(self, name: str) -> Execution:
+        """Return the ``deploy`` execution with this name."""
+        return self.machines.all[f"{DEPLOY}/{name}"]
+
     def task(self, address: str) -> Task:
         return next(one for one in self.service.tasks if one.address == address)
 
@@ -80,10 +134,37 @@ class Scripted(World):
         for address in addresses:
             self.service.end(self.task(address), LOST)
 
-    def silence(self, *addresses: str, up: bool = False) -> None:
-        """These nodes do not answer, and their tasks run."""
+    def make_unresponsive(self, *addresses: str) -> None:
+        """Make these nodes stop responding, while their tasks keep running."""
+        self._set_responsive(addresses, responsive=False)
+
+    def make_responsive(self, *addresses: str) -> None:
+        """Make these nodes respond again."""
+        self._set_responsive(addresses, responsive=True)
+
+    def _set_responsive(self, addresses: tuple[str, ...], *, responsive: bool) -> None:
         for node in self.cluster.nodes.values():
-            node.up = up if node.address in addresses else node.up
+            if node.address in addresses:
+                node.up = responsive
+
+    @property
+    def now(self) -> float:
+        """The simulated time, in epoch seconds."""
+        return self.hub.now
+
+    @property
+    def deploy_execution(self) -> Execution:
+        """The first execution of the ``deploy`` state machine."""
+        return self.first
+
+    @property
+    def deployments(self) -> dict[str, Deployment]:
+        """Every deployment that was created, by ID."""
+        return self.engine.all
+
+    @property
+    def serving_image(self) -> str:
+        return self.aws.source.revisions[self.service.primary.revision]
 
     @property
     def deployment(self) -> Deployment:
@@ -113,7 +194,7 @@ class Scripted(World):
         return {one.name.removeprefix(f"{DEPLOYMENT}-"): one for one in found}
 
     @property
-    def end(self) -> tuple[str, str]:
+    def final_state_and_error(self) -> tuple[str, str]:
         """The last state of the first execution, and its error."""
         assert self.first.ended is not None
         return self.first.ended.at, self.first.ended.error
@@ -122,6 +203,11 @@ class Scripted(World):
     def cause(self) -> str:
         assert self.first.ended is not None
         return self.first.ended.cause
+
+
+def outage(api: str, *, at_second: int, duration: int) -> str:
+    """Return the fault that takes an AWS API down for ``duration`` seconds."""
+    return f"outage:{api}@{at_second}+{duration}"
 
 
 def run_deployment(
@@ -161,7 +247,7 @@ class Stepped(Scripted):
     reach nobody, and every hook passes unasked, up to the one that the test wants to call.
 
     ``state``: the data of ``deploy``. ``event``: of the hook that waits. ``aws_calls``: the
-    calls since the last :meth:`reach`.
+    calls since the last :meth:`advance_to_hook`.
     """
 
     def __init__(self, engine: str = "codedeploy") -> None:
@@ -186,32 +272,36 @@ class Stepped(Scripted):
         self.hub.after(seconds, lambda: None)
         self.hub.run(lambda: False, seconds)
 
-    def call(self, function: str, event: Any = None, seconds: int = 0) -> Any:
-        """Run a function. Without ``seconds`` to run, it tries each call of AWS once."""
-        context = Context(self.hub, self.hub.now + seconds) if seconds else None
+    def call(self, function: str, event: Any = None, lambda_timeout: int = 0) -> Any:
+        """Run a function. Without ``lambda_timeout`` to run, it tries each call of AWS once."""
+        context = Context(self.hub, self.hub.now + lambda_timeout) if lambda_timeout else None
         return through_json(handler(function)(through_json(event or {}), context))
 
-    def run_state(self, name: str, seconds: int = 0) -> Any:
+    def run_state(self, name: str, lambda_timeout: int = 0) -> Any:
         """Run a state of ``deploy``, and keep its result where the state machine does."""
-        result = self.call(name, self.state, seconds)
+        result = self.call(name, self.state, lambda_timeout)
         self.state = place(self.state, definition(DEPLOY)["States"][name]["ResultPath"], result)
         return result
 
-    def validate(self, **request: Any) -> Any:
+    def validate_request(self, **request: Any) -> Any:
         """Begin the first execution with this request."""
         self.begin(FIRST, request)
         self.state = {"input": request, "execution": EXECUTION}
         return self.run_state("ValidateRequest")
 
-    def deploy(self, hook: str = "AfterAllowTraffic", **request: Any) -> None:
-        """Create a deployment, and :meth:`reach` a hook."""
-        self._wanted = hook
-        self.validate(**(request or {"image": IMAGE}))
+    def deploy(self, until_hook: str = "AfterAllowTraffic", **request: Any) -> None:
+        """Create a deployment, and :meth:`advance_to_hook` a hook."""
+        self._wanted = until_hook
+        self.validate_request(**(request or {"image": IMAGE}))
         self.run_state("RegisterTaskDefinition")
         self.run_state("CreateDeployment")
-        self.reach(hook)
+        self.advance_to_hook(until_hook)
 
-    def reach(self, hook: str) -> None:
+    def deploy_until_last_hook(self, **request: Any) -> None:
+        """Deploy until green has all the traffic, and blue still has all the votes."""
+        self.deploy("AfterAllowTraffic", **request)
+
+    def advance_to_hook(self, hook: str) -> None:
         """Let the engine go on until it waits for this hook."""
         if self._waits and (question := self.event.get("LifecycleEventHookExecutionId")):
             self.engine.answer(self.deployment, question, "Succeeded")  # unless it has its answer
@@ -220,9 +310,9 @@ class Stepped(Scripted):
         assert self._waits == hook
         self.aws_calls.clear()
 
-    def invoke_hook(self, seconds: int = 0, **more: Any) -> str:
+    def invoke_hook(self, lambda_timeout: int = 0, **more: Any) -> str:
         """Invoke the pending hook. Return the status that the engine gets, or an empty string."""
-        return self.call(self._waits, self.event | more, seconds).get(
+        return self.call(self._waits, self.event | more, lambda_timeout).get(
             "hookStatus", self.reported_status
         )
 
@@ -231,12 +321,12 @@ class Stepped(Scripted):
         """The status that the latest hook has reported to CodeDeploy, or an empty string."""
         return self.deployment.answers.get(self.event.get("LifecycleEventHookExecutionId", ""), "")
 
-    def stop(self) -> None:
+    def stop_deployment(self) -> None:
         """The operator stops the deployment. Its rollback begins two seconds later."""
         self.engine.stop(self.deployment)
         self.sleep(0)
 
-    def succeed(self) -> None:
+    def mark_deployment_succeeded(self) -> None:
         """The deployment has succeeded, whatever was left to do."""
         self.deployment.status = "Succeeded"
 
@@ -247,10 +337,14 @@ class Stepped(Scripted):
             task.tags[TAG] = LockRecord(until, None).text()
             self.service.lock(task, until)
 
+    def unlock(self, address: str) -> None:
+        """Remove a task's protection, as someone outside quorumshift might."""
+        self.service.lock(self.task(address), None)
+
     def minutes_locked(self, address: str) -> int:
         return round(((self.task(address).locked_until or 0) - self.hub.now) / 60)
 
-    def admit(self, *addresses: str, votes: bool = False) -> None:
+    def add_members(self, *addresses: str, votes: bool = False) -> None:
         """These nodes join without a handover."""
         for address in addresses:
             self._call("raft", "admit", (address, BLUE, 0))

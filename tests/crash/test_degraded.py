@@ -6,9 +6,9 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.engines.ecs.listed import MAX_MARK_AGE_SECONDS, ListedDeployments
 from tasks.rolling.validate_request import handler as validate
 from tests.crash.campaign import tally_of_seeds
-from tests.crash.degraded import DEGRADED_ENGINES, FIX
+from tests.crash.degraded import ALLOW_DEGRADED_REQUEST, DEGRADED_ENGINES
 from tests.crash.rolling.world import RollingWorld
-from tests.crash.scripted import B2, Stepped
+from tests.crash.scripted import BLUE_2, Stepped
 from tests.sample import EXECUTION
 
 
@@ -28,9 +28,9 @@ def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_ove
 ):
     world = Stepped("ecs")
     with world.patched():
-        world.deploy("BeforeInstall", **FIX)
+        world.deploy("BeforeInstall", **ALLOW_DEGRADED_REQUEST)
         monkeypatch.setattr(ListedDeployments, "mark", lambda *_: None)
-        world.silence(B2)
+        world.make_unresponsive(BLUE_2)
         world.sleep(age)
         assert world.invoke_hook() == status
 
@@ -39,4 +39,4 @@ def test_the_first_ecs_hook_uses_the_override_in_its_event_unless_it_is_left_ove
 def test_the_guard_refuses_a_request_with_the_override():
     world = RollingWorld(engine="rolling:static")
     with world.patched(), pytest.raises(InvalidRequest, match="only to blue/green"):
-        validate({"input": FIX, "execution": EXECUTION}, None)
+        validate({"input": ALLOW_DEGRADED_REQUEST, "execution": EXECUTION}, None)

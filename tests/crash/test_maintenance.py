@@ -10,7 +10,7 @@ from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.aws import ALARM, when
 from tests.crash.machines import DEPLOY
 from tests.crash.rolling.world import retirement
-from tests.crash.scripted import DENIED, Scripted
+from tests.crash.scripted import ACCESS_DENIED, Scripted
 from tests.crash.world import BEGAN
 from tests.sample import SETTINGS
 
@@ -68,7 +68,7 @@ def test_an_approval_is_awaited_only_while_the_deadline_allows(days, count):
 def test_a_failing_migration_does_not_block_a_retirement(engine):
     migration = OwnCheck("migrate", function="migrate", when="pre-deploy")
     world, _ = after_a_notice(
-        engine, 1, lambda world: world.answer("lambda.invoke", DENIED), checks=(migration,)
+        engine, 1, lambda world: world.answer("lambda.invoke", ACCESS_DENIED), checks=(migration,)
     )
     assert [one.ended.at for one in deployments(world)] == ["Deployed"]
 

@@ -6,7 +6,7 @@ import re
 import pytest
 
 import tasks.wiring
-from tests.crash.scripted import DENIED
+from tests.crash.scripted import ACCESS_DENIED
 from tests.crash.shared_listener import SharedListener
 from tests.pages.scenarios import (
     RECONCILE_SECONDS,
@@ -113,7 +113,7 @@ def test_a_normal_shift_or_rollback_pages_nobody(shell, is_stopped):
 @both_engines
 def test_an_unreadable_listener_blocks_nothing(shell):
     def deny(**_):
-        raise DENIED
+        raise ACCESS_DENIED
 
     shell.world.aws.operations["elbv2"].update(describe_listeners=deny, describe_rules=deny)
     assert "traffic was not checked" in shell.run(0, "status")

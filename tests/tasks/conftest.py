@@ -1,11 +1,12 @@
 """Fixtures for calling one Lambda handler at a time against simulated AWS and Raft.
 
-*Blue* is the old version (tasks ``B1`` to ``B3``, revision 11), and *green* is the new one (``G1``
-to ``G3``, revision 12). A *lock* is ECS task protection. A *handover* is the execution that moves
-the Raft votes from one version to the other. *Evidence* is the log of a deployment's check results.
+*Blue* is the old version (tasks ``BLUE_1`` to ``BLUE_3``, revision 11), and *green* is the new one
+(``GREEN_1`` to ``GREEN_3``, revision 12). A *lock* is ECS task protection. A *handover* is the
+execution that moves the Raft votes from one version to the other. *Evidence* is the log of a
+deployment's check results.
 
-``world`` is a ``Stepped`` from ``tests/crash/scripted.py``. ``world.deploy(hook)`` runs a
-deployment until it waits for that lifecycle hook (by default, the last one), and
+``world`` is a ``Stepped`` from ``tests/crash/scripted.py``. ``world.deploy(until_hook=hook)`` runs
+a deployment until it waits for that lifecycle hook (by default, the last one), and
 ``world.invoke_hook()`` invokes the hook. ``world.run_state(state)`` runs one state's handler, and
 ``world.answer(call, response)`` stubs an AWS call.
 """

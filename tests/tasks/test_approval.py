@@ -12,7 +12,7 @@ from quorumshift.domain.messages.notice import handover_approval_wanted
 from quorumshift_rehearsal.samples import ETCD
 from tasks import wiring as functions
 from tasks.wiring import wiring
-from tests.crash.scripted import DENIED, DEPLOYMENT, IMAGE
+from tests.crash.scripted import ACCESS_DENIED, DEPLOYMENT, HANDOVER_TO_GREEN, IMAGE
 from tests.sample import ACCOUNT, SETTINGS
 from tests.tasks.conftest import BOTH_ENGINES, ECS_ENGINE
 
@@ -21,7 +21,7 @@ TEST_TRAFFIC_HOOK, LAST_HOOK = "AfterAllowTestTraffic", "AfterAllowTraffic"
 
 def deploy_until_approval(world, hook):
     """Deploy up to ``hook``, and invoke it twice, as Lambda and ECS may do."""
-    world.deploy(hook, image=IMAGE, approval=[TRAFFIC.name, HANDOVER.name])
+    world.deploy(until_hook=hook, image=IMAGE, approval=[TRAFFIC.name, HANDOVER.name])
     assert {invoke_hook_after_bake(world) for _ in range(2)} <= {"", "IN_PROGRESS"}
 
 
@@ -57,7 +57,8 @@ def test_approving_or_rejecting_the_traffic_shift_completes_the_hook_and_is_logg
 
 
 @pytest.mark.parametrize(
-    ("approved", "hook_status", "handovers"), [(True, "", ["green"]), (False, "Failed", [])]
+    ("approved", "hook_status", "handovers"),
+    [(True, "", [HANDOVER_TO_GREEN]), (False, "Failed", [])],
 )
 def test_approving_the_handover_starts_it_and_rejecting_it_fails_the_hook(
     world, approved, hook_status, handovers
@@ -78,12 +79,12 @@ def test_approving_the_handover_starts_it_and_rejecting_it_fails_the_hook(
 @ECS_ENGINE
 @pytest.mark.parametrize(
     ("approved", "hook_status", "handovers"),
-    [(True, "IN_PROGRESS", ["green"]), (False, "FAILED", [])],
+    [(True, "IN_PROGRESS", [HANDOVER_TO_GREEN]), (False, "FAILED", [])],
 )
 def test_with_ecs_approval_is_requested_after_the_bake_and_applied_by_the_next_hook_call(
     world, approved, hook_status, handovers
 ):
-    world.deploy(LAST_HOOK, image=IMAGE, approval=[HANDOVER.name])
+    world.deploy(until_hook=LAST_HOOK, image=IMAGE, approval=[HANDOVER.name])
     assert world.invoke_hook() == "IN_PROGRESS"
     assert world.messages == []
     assert {invoke_hook_after_bake(world) for _ in range(2)} == {"IN_PROGRESS"}
@@ -95,7 +96,7 @@ def test_with_ecs_approval_is_requested_after_the_bake_and_applied_by_the_next_h
 
 
 def test_no_approval_is_requested_for_a_version_that_fails_its_health_check(world, probe):
-    world.deploy(TEST_TRAFFIC_HOOK, image=IMAGE, approval=[TRAFFIC.name])
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK, image=IMAGE, approval=[TRAFFIC.name])
     probe.failing_url = "/health"
     assert world.invoke_hook() == "Failed"
     assert world.messages == []
@@ -106,7 +107,7 @@ def test_no_approval_is_requested_for_a_version_that_fails_its_health_check(worl
 def test_a_decision_that_did_not_reach_codedeploy_can_be_resent_but_not_reversed(world):
     """Ada approves first, so her decision is the one that counts when Bob retries."""
     deploy_until_approval(world, TEST_TRAFFIC_HOOK)
-    restore = world.answer("codedeploy.put_lifecycle_event_hook_execution_status", DENIED)
+    restore = world.answer("codedeploy.put_lifecycle_event_hook_execution_status", ACCESS_DENIED)
     with pytest.raises(Exception, match="AccessDenied"):
         submit_decision(approved=True)
     restore()
@@ -116,22 +117,13 @@ def test_a_decision_that_did_not_reach_codedeploy_can_be_resent_but_not_reversed
     assert world.reported_status == "Succeeded"
 
 
-def delay_logs(world, seconds):
-    """Make each new log entry readable only after this delay."""
-    put = world.aws.operations["logs"]["put_log_events"]
-    world.answer(
-        "logs.put_log_events",
-        lambda **request: world.hub.after(seconds, lambda: put(**request)) or {},
-    )
-
-
 @pytest.mark.parametrize("first_approved", [True, False])
 @pytest.mark.parametrize(("hook", "pause"), [(TEST_TRAFFIC_HOOK, TRAFFIC), (LAST_HOOK, HANDOVER)])
 def test_an_opposite_decision_is_rejected_even_if_the_first_is_not_readable_yet(
     world, hook, pause, first_approved
 ):
     deploy_until_approval(world, hook)
-    delay_logs(world, seconds=5)
+    world.delay_logs(seconds=5)
     functions.evidence().write(DEPLOYMENT, answered(pause, approved=first_approved, who="ada"))
     with pytest.raises(InvalidRequest, match="ada"):
         submit_decision(approved=not first_approved, who="bob")
@@ -142,11 +134,11 @@ def test_an_opposite_decision_is_rejected_even_if_the_first_is_not_readable_yet(
 def test_a_decision_takes_effect_only_once_it_can_be_read_back_from_the_log(world):
     """Ada's command gives up after 60 seconds. Bob's retry finds her decision and delivers it."""
     deploy_until_approval(world, TEST_TRAFFIC_HOOK)
-    delay_logs(world, seconds=90)
-    began = world.hub.now
+    world.delay_logs(seconds=90)
+    began = world.now
     with pytest.raises(Transient):
         submit_decision(approved=False)
-    assert world.hub.now - began == pytest.approx(60)
+    assert world.now - began == pytest.approx(60)
     assert world.reported_status == ""
     assert "ada" in submit_decision(approved=False, who="bob")[1].reason
     assert world.reported_status == "Failed"
@@ -157,12 +149,12 @@ def test_approving_the_traffic_shift_does_not_approve_the_handover(world):
     with pytest.raises(InvalidRequest):
         submit_decision(HANDOVER, approved=True)
     submit_decision(approved=True)
-    world.reach(LAST_HOOK)
+    world.advance_to_hook(LAST_HOOK)
     world.invoke_hook()
     submit_decision(TRAFFIC, approved=True, who="bob")  # Bob responds late to the first request
     assert world.handovers == {}
     assert submit_decision(approved=True, who="bob")[0] == HANDOVER
-    assert [*world.handovers] == ["green"]
+    assert [*world.handovers] == [HANDOVER_TO_GREEN]
 
 
 def test_after_fifteen_minutes_the_handover_can_be_rejected_but_not_approved(world):

@@ -23,18 +23,29 @@ from quorumshift.names import HOOKS, Names
 from quorumshift.usecases.recovering import Snapshots
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
-from tests.crash.scripted import B1, B2, B3, BLUE, DENIED, DEPLOYMENT, G1, IMAGE
+from tests.crash.scripted import (
+    ACCESS_DENIED,
+    BLUE,
+    BLUE_1,
+    BLUE_2,
+    BLUE_3,
+    DEPLOYMENT,
+    GREEN_1,
+    HAD_DEPLOYMENT,
+    IMAGE,
+)
 from tests.crash.source import SOURCE
 from tests.sample import DEFINITION, DIGEST, EXECUTION, REPOSITORY
 from tests.tasks.conftest import ECS_ENGINE
 from tests.tasks.stubs import stub_revision
 from tests.usecases.recovery import MemorySnapshots
 
+AFTER_VERIFY_RAFT = {"verification": {}}
 OLD_REVISION, NEW_REVISION = f"{DEFINITION}11", f"{DEFINITION}12"
 
 
 def register_revision(world, **request):
-    world.validate(**request)
+    world.validate_request(**request)
     return world.run_state("RegisterTaskDefinition")
 
 
@@ -43,7 +54,7 @@ def test_a_long_deadline_slows_polling_to_stay_within_the_step_functions_history
     configured interval is 30 seconds."""
     for minutes in range(7200, 7210):  # so that rounding hides nothing
         world.configure(deadline_minutes=minutes)
-        timing = world.validate()["timing"]
+        timing = world.validate_request()["timing"]
         assert timing["pollSeconds"] == pace(30, ((minutes * 60, EVENTS_PER_POLL),) * 2) > 30
 
 
@@ -51,7 +62,7 @@ def test_building_from_source_slows_polling_further_to_stay_within_the_history_l
     """At 208 minutes, polling every 5 seconds already needs too many Step Functions events."""
     world.configure(poll_seconds=5, deadline_minutes=208)
     without_build, with_build = (
-        world.validate(**fields)["timing"] for fields in ({}, {"source": SOURCE})
+        world.validate_request(**fields)["timing"] for fields in ({}, {"source": SOURCE})
     )
     assert (
         5
@@ -66,26 +77,26 @@ def test_a_traffic_shift_that_would_outlast_the_deadline_is_rejected(world):
     """Nine 20-minute steps take 180 minutes. The deadline leaves 95, less the bake time and the
     time for metric checks."""
     world.configure(deadline_minutes=100)
-    world.validate(deploymentConfig="linear:10%/10m")
+    world.validate_request(deploymentConfig="linear:10%/10m")
     with pytest.raises(InvalidRequest, match=r"180 minutes, .* 95"):
-        world.validate(deploymentConfig="linear:10%/20m")
+        world.validate_request(deploymentConfig="linear:10%/20m")
     checks = (OwnCheck("paid", holds="green.n > 0"),)
     world.configure(bake_minutes=30, checks=checks)
     with pytest.raises(InvalidRequest, match=f" {95 - 30 - analysis_minutes(checks)}"):
-        world.validate(deploymentConfig="linear:10%/10m")
+        world.validate_request(deploymentConfig="linear:10%/10m")
 
 
 def test_a_freeze_blocks_new_versions_but_allows_rollbacks_and_overrides(world):
     """The simulated time is Friday 08:00 UTC, which is 17:00 in Tokyo."""
     world.configure(freezes="Fri 16:00 - Sat 06:00; 2030-01-01 - 2030-01-02")
-    assert "skipped" not in world.validate(whenBusy="skip")
+    assert "skipped" not in world.validate_request(whenBusy="skip")
     world.configure(freeze_time_zone="Asia/Tokyo")
     for when_busy in ("fail", "replace"):  # "replace" must fail before it stops anything
         with pytest.raises(DeploymentsFrozen, match="2027-01-16 06:00"):
-            world.validate(image="v2", whenBusy=when_busy)
-    assert "skipped" in world.validate(whenBusy="skip")
-    assert "skipped" not in world.validate(taskDefinition="previous")
-    assert "skipped" not in world.validate(image="v2", overrideFreeze="a fix")
+            world.validate_request(image="v2", whenBusy=when_busy)
+    assert "skipped" in world.validate_request(whenBusy="skip")
+    assert "skipped" not in world.validate_request(taskDefinition="previous")
+    assert "skipped" not in world.validate_request(image="v2", overrideFreeze="a fix")
 
 
 @pytest.mark.parametrize(
@@ -144,14 +155,18 @@ def test_a_revision_is_rejected_unless_its_app_container_waits_to_be_promoted(
 @pytest.mark.parametrize("irreversible", [False, True])
 def test_an_old_revision_is_deployed_unless_an_irreversible_one_came_after_it(world, irreversible):
     world.configure(irreversible=irreversible)
-    world.deploy()
-    world.succeed()
+    world.deploy_until_last_hook()
+    world.mark_deployment_succeeded()
     world.service.primary = world.deployment.green
     if irreversible:
         with pytest.raises(InvalidRequest, match="irreversible"):
             register_revision(world, taskDefinition="sample:11")
     else:
         assert register_revision(world, taskDefinition="sample:11")["to"] == OLD_REVISION
+
+
+def remove_leader_for_good(world):
+    vars(world.cluster).update(leader=None, _election_at=1e10)
 
 
 def make_third_voter_lag(world):
@@ -164,18 +179,16 @@ def make_third_voter_lag(world):
     "break_cluster",
     [
         pytest.param(lambda world: world.lose(*BLUE), id="no-task"),
-        pytest.param(lambda world: world.lose(B3), id="no-tolerance"),
-        pytest.param(lambda world: world.lose(B2, B3), id="no-quorum"),
-        pytest.param(lambda world: world.silence(*BLUE), id="nobody-answers"),
-        pytest.param(
-            lambda world: vars(world.cluster).update(leader=None, _election_at=1e10), id="no-leader"
-        ),
+        pytest.param(lambda world: world.lose(BLUE_3), id="no-tolerance"),
+        pytest.param(lambda world: world.lose(BLUE_2, BLUE_3), id="no-quorum"),
+        pytest.param(lambda world: world.make_unresponsive(*BLUE), id="nobody-answers"),
+        pytest.param(remove_leader_for_good, id="no-leader"),
         pytest.param(make_third_voter_lag, id="a-voter-far-behind"),
         pytest.param(lambda world: world.raft.remove("3", BLUE), id="too-few-voters"),
     ],
 )
 def test_verify_raft_passes_a_healthy_cluster_and_rejects_an_unhealthy_one(world, break_cluster):
-    world.validate()
+    world.validate_request()
     result = world.run_state("VerifyRaft")
     assert result["decision"] == "proceed"
     assert result["evidence"]["voters"] == [*BLUE]
@@ -184,12 +197,12 @@ def test_verify_raft_passes_a_healthy_cluster_and_rejects_an_unhealthy_one(world
         world.run_state("VerifyRaft")
 
 
-@pytest.mark.parametrize("unresponsive", [(B3,), BLUE], ids=["one node", "all nodes"])
+@pytest.mark.parametrize("unresponsive", [(BLUE_3,), BLUE], ids=["one node", "all nodes"])
 def test_verify_raft_reports_the_active_deployment_instead_of_unresponsive_nodes(
     world, unresponsive
 ):
-    world.deploy()
-    world.silence(*unresponsive)
+    world.deploy_until_last_hook()
+    world.make_unresponsive(*unresponsive)
     with pytest.raises(DeploymentActive, match=DEPLOYMENT):
         world.run_state("VerifyRaft")
 
@@ -226,7 +239,7 @@ def test_no_deployment_is_created_while_an_earlier_one_moves_votes(world):
 
 def test_the_deployments_description_records_the_irreversible_and_approval_settings(world):
     world.configure(irreversible=True, approve=("before-handover",))
-    world.deploy("BeforeInstall")
+    world.deploy(until_hook="BeforeInstall")
     mark = read_mark(world.deployment.description)
     assert mark.irreversible is True
     assert mark.approve == ("before-handover",)
@@ -248,7 +261,7 @@ def test_aws_calls_use_only_the_configured_cluster_service_and_deployment_group(
 
 def test_a_failed_poll_logs_the_error_and_emits_no_metrics(world, capsys):
     """``_aws`` identifies a line in CloudWatch's embedded metric format."""
-    world.deploy()
+    world.deploy_until_last_hook()
     world.run_state("PollDeployment")
     assert "_aws" in json.loads(capsys.readouterr().out)
     world.answer("codedeploy.get_deployment", Transient("down"))
@@ -259,18 +272,18 @@ def test_a_failed_poll_logs_the_error_and_emits_no_metrics(world, capsys):
 
 
 def test_stopping_a_deployment_twice_calls_codedeploy_once(world):
-    world.deploy()
+    world.deploy_until_last_hook()
     assert [world.run_state("StopDeployment")["wasRunning"] for _ in range(2)] == [True, False]
     assert world.deployment.status == "Stopped"
     assert len(world.list_calls("stop_deployment")) == 1
 
 
 def test_verify_outcome_fails_if_a_member_is_not_one_of_the_serving_tasks(world):
-    """G1 has joined the cluster, but the blue tasks are still the ones that serve."""
-    world.deploy()
-    world.admit(G1)
-    world.succeed()
-    with pytest.raises(ClusterUnsafe, match=G1):
+    """GREEN_1 has joined the cluster, but the blue tasks are still the ones that serve."""
+    world.deploy_until_last_hook()
+    world.add_members(GREEN_1)
+    world.mark_deployment_succeeded()
+    with pytest.raises(ClusterUnsafe, match=GREEN_1):
         world.run_state("VerifyOutcome")
 
 
@@ -283,10 +296,11 @@ def run_notify_failed(world, error, **execution_data):
 
 
 def test_a_failure_leaves_the_deployment_of_another_execution_alone(world):
-    world.engine.create("[quorumshift ffffffffffff r12]", OLD_REVISION, ignores_alarms=False)
-    world.lock(B1)
-    assert not run_notify_failed(world, "DeploymentActive")["touched"]
-    assert world.locked == {B1}
+    other_executions_description = "[quorumshift ffffffffffff r12]"
+    world.engine.create(other_executions_description, OLD_REVISION, ignores_alarms=False)
+    world.lock(BLUE_1)
+    assert not run_notify_failed(world, "DeploymentActive")[HAD_DEPLOYMENT]
+    assert world.locked == {BLUE_1}
     assert world.deployment.stopped is False
 
 
@@ -304,23 +318,23 @@ def test_after_an_ambiguous_error_cleanup_waits_for_the_deployment_and_stops_it(
 ):
     """CodeDeploy lists the deployment 40 seconds late. ``DeploymentRefused`` means that none was
     created, so there is nothing to wait for."""
-    world.deploy()
+    world.deploy_until_last_hook()
     restore = world.answer("codedeploy.list_deployments", {"deployments": []})
-    world.hub.after(40, restore)
-    assert run_notify_failed(world, error, verification={})["touched"] is stops
+    world.after_seconds(40, restore)
+    assert run_notify_failed(world, error, **AFTER_VERIFY_RAFT)[HAD_DEPLOYMENT] is stops
     assert world.deployment.stopped is stops
 
 
 def test_cleanup_stops_an_unlisted_deployment_only_if_the_execution_has_its_id(world):
-    world.deploy()
+    world.deploy_until_last_hook()
     world.answer("codedeploy.list_deployments", {"deployments": []})
-    assert not run_notify_failed(world, "States.Timeout", verification={})["touched"]
-    assert run_notify_failed(world, "States.Timeout", deployment={"id": DEPLOYMENT})["touched"]
+    assert not run_notify_failed(world, "States.Timeout", **AFTER_VERIFY_RAFT)[HAD_DEPLOYMENT]
+    assert run_notify_failed(world, "States.Timeout", deployment={"id": DEPLOYMENT})[HAD_DEPLOYMENT]
     assert world.deployment.stopped
 
 
 def test_the_cause_includes_the_original_error_and_each_error_during_cleanup(world):
-    world.answer("codedeploy.list_deployments", DENIED)
+    world.answer("codedeploy.list_deployments", ACCESS_DENIED)
     world.answer("sns.publish", refusal("NotFoundException", status=404))
     cause = run_notify_failed(world, "InvalidRequest")["cause"]
     assert all(
@@ -342,32 +356,34 @@ def saved_snapshots(world):
 @pytest.mark.parametrize(
     ("fields", "address"),
     [
-        pytest.param({}, B1, id="leader by default"),
-        pytest.param({"address": B3}, B3, id="requested voter"),
+        pytest.param({}, BLUE_1, id="leader by default"),
+        pytest.param({"address": BLUE_3}, BLUE_3, id="requested voter"),
     ],
 )
 def test_a_snapshot_comes_from_the_requested_voter_or_else_the_leader(
     world, saved_snapshots, fields, address
 ):
     """Its timeout is 870 of the function's 900 seconds, which leaves time to clean up."""
-    result = world.call("SaveSnapshot", {"execution": EXECUTION, **fields}, seconds=900)
+    result = world.call("SaveSnapshot", {"execution": EXECUTION, **fields}, lambda_timeout=900)
     data = f"{address} 870".encode()
     assert result == {"location": "2026-11-22/one.db", "bytes": len(data)}
     assert saved_snapshots == {result["location"]: data}
 
 
 @pytest.mark.parametrize(
-    "fields", [{}, {"address": G1}], ids=["the leader is lost", "the requested node is not a voter"]
+    "fields",
+    [{}, {"address": GREEN_1}],
+    ids=["the leader is lost", "the requested node is not a voter"],
 )
 def test_a_snapshot_fails_instead_of_falling_back_to_another_node(world, saved_snapshots, fields):
-    world.lose(B1)
+    world.lose(BLUE_1)
     with pytest.raises(Transient):
-        world.call("SaveSnapshot", {"execution": EXECUTION, **fields}, seconds=900)
+        world.call("SaveSnapshot", {"execution": EXECUTION, **fields}, lambda_timeout=900)
     assert saved_snapshots == {}
 
 
 def test_start_build_rejects_a_request_without_a_source_commit(world):
-    world.validate()
+    world.validate_request()
     with pytest.raises(InvalidRequest, match="source"):
         world.run_state("StartBuild")
 

@@ -45,12 +45,15 @@ def test_notify_failed_ends_a_deployment_that_starts_during_a_freeze():
 
 
 def test_save_snapshot_uploads_the_daily_snapshot(tmp_path):
+    """``saving`` simulates a guard with daily snapshots, and ``bucket.content`` is the data that
+    its nodes return."""
     with saving(tmp_path) as (guard, bucket):
         guard.wait(60)
         assert [file["Size"] for file in bucket.files.values()] == [len(bucket.content)]
 
 
 def test_recover_plans_nothing_for_a_healthy_cluster(tmp_path):
+    """``terminal`` simulates a guarded service, here one that may double its tasks to deploy."""
     with terminal("double", tmp_path) as guard:
         assert invoke_handler(guard, recover, {})["plan"]["decision"] == "nothing"
 

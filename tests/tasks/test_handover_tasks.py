@@ -15,7 +15,16 @@ from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import HandoverInput
 from tasks.wiring import evidence
-from tests.crash.scripted import B1, B2, BLUE, DEPLOYMENT, DOWN, GREEN
+from tests.crash.scripted import (
+    AFTER_BAKE,
+    BLUE,
+    BLUE_1,
+    BLUE_2,
+    DEPLOYMENT,
+    GREEN,
+    HANDOVER_TO_GREEN,
+    SERVER_ERROR,
+)
 from tests.tasks.conftest import BOTH_ENGINES, ECS_ENGINE
 
 FUNCTION_ERROR = {"Error": "MissingResource", "Cause": json.dumps({"errorMessage": "no service"})}
@@ -24,9 +33,9 @@ FUNCTION_ERROR = {"Error": "MissingResource", "Cause": json.dumps({"errorMessage
 def start_handover(world, **overrides):
     """Let the last hook start a handover. Apply ``overrides`` to its input, and return the
     input."""
-    world.deploy()
-    world.invoke_hook(hookDetails={"waited": 300})
-    execution = world.handovers["green"]
+    world.deploy_until_last_hook()
+    world.invoke_hook(**AFTER_BAKE)
+    execution = world.handovers[HANDOVER_TO_GREEN]
     execution.given = json.dumps(json.loads(execution.given) | overrides)
     return json.loads(execution.given)
 
@@ -66,7 +75,7 @@ def test_the_benchmarks_inputs_move_the_votes_to_green_and_back_within_one_deplo
         (Colour.GREEN, GREEN, "AnswerSucceeded"),
         (Colour.BLUE, BLUE, "Conclude"),
     ):
-        world.handovers["green"].given = executions.asked(DEPLOYMENT, goal).text()
+        world.handovers[HANDOVER_TO_GREEN].given = executions.asked(DEPLOYMENT, goal).text()
         assert world.run_handover(until=stop_before).data["plan"]["decision"] == "done"
         assert world.voters == {*voters}
 
@@ -86,7 +95,7 @@ def test_a_successful_handover_moves_the_votes_to_green_and_reports_success_to_c
 def test_success_is_not_reported_while_the_quorum_still_depends_on_blue(world, green_voters):
     """Reporting success would let the engine stop the blue tasks, even if green's node 4 leads."""
     handover_input = start_handover(world)
-    world.admit(*green_voters, votes=True)
+    world.add_members(*green_voters, votes=True)
     if green_voters:
         world.raft.transfer("4", BLUE)
     assert not world.call("AnswerSucceeded", handover_input)["answered"]
@@ -97,7 +106,7 @@ def test_success_is_not_reported_while_the_quorum_still_depends_on_blue(world, g
 def test_stopping_the_deployment_just_before_success_is_reported_returns_the_votes_to_blue(world):
     start_handover(world)
     state = world.run_handover(until="AnswerSucceeded").data
-    world.stop()
+    world.stop_deployment()
     assert not world.call("AnswerSucceeded", state)["answered"]
     assert world.run_handover().ended.error == "HandedBack"
     assert world.voters == {*BLUE}
@@ -113,9 +122,14 @@ def test_success_is_not_reported_if_the_deployment_is_stopped_during_a_slow_log_
     """The write takes 15 seconds and the stop comes after 10, so the handler has to check again."""
     start_handover(world)
     state = world.run_handover(until="AnswerSucceeded").data
-    world.answer("logs.put_log_events", lambda **_: world.sleep(15) or DOWN)
+
+    def fail_slowly(**_):
+        world.sleep(15)
+        return SERVER_ERROR
+
+    world.answer("logs.put_log_events", fail_slowly)
     if stopped:
-        world.hub.after(10, lambda: world.engine.stop(world.deployment))
+        world.after_seconds(10, lambda: world.engine.stop(world.deployment))
     assert world.call("AnswerSucceeded", state)["answered"] is not stopped
 
 
@@ -142,17 +156,17 @@ def test_a_handover_to_blue_fails_the_hook_and_keeps_a_blue_quorum_locked(world)
     start_handover(world, goal="blue")
     world.run_handover()
     assert world.reported_status == "Failed"
-    assert world.locked == {B1, B2}
+    assert world.locked == {BLUE_1, BLUE_2}
 
 
 def test_a_handover_back_to_blue_waits_until_the_deployment_has_stopped(world):
     """The stop comes after 30 seconds. No hook is waiting, so CodeDeploy gets no status."""
     start_handover(world, goal="blue", lifecycleEventHookExecutionId="")
-    world.hub.after(30, lambda: world.engine.stop(world.deployment))
-    began = world.hub.now
+    world.after_seconds(30, lambda: world.engine.stop(world.deployment))
+    began = world.now
     assert world.run_handover().ended.at == "VotesInPlace"
     assert world.locked == {*BLUE}
-    assert world.hub.now >= began + 30
+    assert world.now >= began + 30
     assert world.reported_status == ""
     assert world.evidence == []
 
@@ -161,7 +175,7 @@ def test_a_handover_back_to_blue_waits_until_the_deployment_has_stopped(world):
 def test_a_handover_changes_nothing_once_its_deployment_has_succeeded(world, goal):
     """CodeDeploy has stopped blue, so nobody could take the votes back."""
     start_handover(world, goal=goal)
-    world.succeed()
+    world.mark_deployment_succeeded()
     assert world.run_handover().ended.at == "Overtaken"
     assert world.voters == {*BLUE}
     assert world.locked == set()
@@ -180,7 +194,7 @@ def test_a_membership_change_that_raft_keeps_rejecting_fails_the_hook_with_rafts
 def test_act_refuses_a_step_after_a_stop_and_plan_remembers_refusals_but_not_crashes(world):
     start_handover(world)
     state = world.run_handover(until="Act").data
-    world.stop()
+    world.stop_deployment()
     act_result = world.call("Act", state)
     assert DEPLOYMENT in act_result["refused"]
     assert world.locked == set()
@@ -220,7 +234,7 @@ def test_a_blocked_handover_back_to_blue_notifies_once_and_keeps_the_green_voter
     start_handover(world)
     world.run_handover(until="AnswerSucceeded")
     world.service.primary.wanted = 2
-    world.stop()
+    world.stop_deployment()
     ended = world.run_handover().ended
     assert ended.error == "HandoverBlocked"
     assert ended.state["plan"]["decision"] == "blocked"

@@ -8,7 +8,7 @@ from quorumshift.adapters import grpc
 from quorumshift.adapters.http import split_url
 from quorumshift.config.checks import OwnCheck
 from quorumshift.ports.traffic import LoadSeen, Reply
-from tests.crash.scripted import B1, B2, B3, G1, G2, G3, GREEN
+from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN, GREEN_1, GREEN_2, GREEN_3
 from tests.sample import DEFINITION, DIGEST, REPOSITORY, SETTINGS
 
 TEST_TRAFFIC_HOOK = "AfterAllowTestTraffic"
@@ -17,8 +17,8 @@ TEST_LISTENER = SETTINGS.test_url
 
 def time_hook(world):
     """Invoke the hook, and return its status and how many seconds it took."""
-    began = world.hub.now
-    return world.invoke_hook(), world.hub.now - began
+    began = world.now
+    return world.invoke_hook(), world.now - began
 
 
 def list_green_urls(*paths):
@@ -26,26 +26,26 @@ def list_green_urls(*paths):
 
 
 def test_before_install_locks_a_quorum(world):
-    world.deploy("BeforeInstall")
+    world.deploy(until_hook="BeforeInstall")
     assert world.invoke_hook() == "Succeeded"
-    assert world.locked == {B1, B2}
+    assert world.locked == {BLUE_1, BLUE_2}
     evidence = world.evidence[0]["evidence"]
-    assert evidence["leader"] == B1
-    assert evidence["locked"] == [B1, B2]
+    assert evidence["leader"] == BLUE_1
+    assert evidence["locked"] == [BLUE_1, BLUE_2]
 
 
 @pytest.mark.parametrize("hook", ["BeforeInstall", "BeforeAllowTraffic"])
 def test_an_unreachable_voter_fails_the_hook(world, hook):
-    world.deploy(hook)
-    world.silence(B3)
+    world.deploy(until_hook=hook)
+    world.make_unresponsive(BLUE_3)
     assert world.invoke_hook() == "Failed"
     assert world.locked == set()
-    assert B3 in world.evidence[0]["reason"]
+    assert BLUE_3 in world.evidence[0]["reason"]
 
 
 def test_after_install_checks_the_health_of_every_green_task_without_waiting(world, probe):
     """``outside`` means that a task hasn't joined the Raft cluster yet."""
-    world.deploy("AfterInstall")
+    world.deploy(until_hook="AfterInstall")
     assert time_hook(world) == ("Succeeded", 0)
     assert probe.requests == list_green_urls("/health")
     assert world.evidence[0]["evidence"]["green"] == dict.fromkeys(GREEN, "outside")
@@ -53,12 +53,12 @@ def test_after_install_checks_the_health_of_every_green_task_without_waiting(wor
 
 def test_green_nodes_that_vote_too_early_fail_the_hook_at_once_and_the_quorum_survives(world):
     """CodeDeploy then tries to stop green, which would leave only three of six voters."""
-    world.deploy("BeforeInstall")
+    world.deploy(until_hook="BeforeInstall")
     world.invoke_hook()
-    world.reach("AfterInstall")
-    world.admit(*GREEN, votes=True)
+    world.advance_to_hook("AfterInstall")
+    world.add_members(*GREEN, votes=True)
     assert time_hook(world) == ("Failed", 0)
-    assert world.evidence[-1]["evidence"]["green"][G1] == "voter"
+    assert world.evidence[-1]["evidence"]["green"][GREEN_1] == "voter"
     world.sleep(60)
     assert len(world.voters) == 6
     assert world.cluster.has_quorum() is True
@@ -66,15 +66,15 @@ def test_green_nodes_that_vote_too_early_fail_the_hook_at_once_and_the_quorum_su
 
 @pytest.mark.parametrize("hook", ["AfterInstall", TEST_TRAFFIC_HOOK])
 def test_a_hook_waits_for_an_unhealthy_green_task_and_fails_at_the_deadline(world, hook):
-    world.deploy(hook)
-    world.task(G3).healthy = False
+    world.deploy(until_hook=hook)
+    world.task(GREEN_3).healthy = False
     assert time_hook(world) == ("Failed", SETTINGS.policy.settle_deadline_seconds)
 
 
 @pytest.mark.parametrize("hook", ["AfterInstall", TEST_TRAFFIC_HOOK, "BeforeAllowTraffic"])
 @pytest.mark.parametrize(("tasks", "hook_status"), [(0, "Failed"), (1, "Succeeded")])
 def test_a_hook_fails_unless_green_has_at_least_one_task(world, hook, tasks, hook_status):
-    world.deploy(hook)
+    world.deploy(until_hook=hook)
     world.service.desired = world.deployment.green.wanted = tasks
     world.service.sweep()
     assert world.invoke_hook() == hook_status
@@ -83,24 +83,27 @@ def test_a_hook_fails_unless_green_has_at_least_one_task(world, hook, tasks, hoo
 @pytest.mark.parametrize(
     ("hook", "url"),
     [
-        ("AfterInstall", f"http://{G2}:8080/health"),
-        (TEST_TRAFFIC_HOOK, f"http://{G1}:8080/health"),  # while the listener still leads to blue
-        (TEST_TRAFFIC_HOOK, f"http://{G3}:8080/ws"),
+        ("AfterInstall", f"http://{GREEN_2}:8080/health"),
+        (
+            TEST_TRAFFIC_HOOK,
+            f"http://{GREEN_1}:8080/health",
+        ),  # while the listener still leads to blue
+        (TEST_TRAFFIC_HOOK, f"http://{GREEN_3}:8080/ws"),
         (TEST_TRAFFIC_HOOK, f"{TEST_LISTENER}/ws"),
     ],
 )
 def test_a_failed_request_fails_the_hook_and_its_url_is_logged(world, probe, hook, url):
-    world.deploy(hook)
+    world.deploy(until_hook=hook)
     probe.failing_url = url
     assert world.invoke_hook() == "Failed"
     assert url in world.evidence[0]["reason"]
 
 
 def test_a_test_listener_that_leads_to_blue_fails_the_hook(world):
-    world.deploy(TEST_TRAFFIC_HOOK)
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
     world.service.test = {"blue": 100}
     assert world.invoke_hook() == "Failed"
-    assert B1 in world.evidence[0]["reason"]
+    assert BLUE_1 in world.evidence[0]["reason"]
 
 
 @pytest.mark.parametrize(
@@ -125,7 +128,7 @@ def test_test_traffic_goes_to_each_green_task_and_through_the_listener(
 ):
     """The listener gets nine requests. Without an HTTP path, they use the WebSocket path."""
     world.configure(trial_path=path)
-    world.deploy(TEST_TRAFFIC_HOOK)
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
     assert time_hook(world) == ("Succeeded", 0)
     assert probe.requests == expected_urls
     assert probe.host == SETTINGS.host
@@ -145,7 +148,7 @@ def test_the_load_test_fails_the_hook_on_any_error_or_a_p99_above_the_limit(
     world, probe, errors, p99_ms, hook_status
 ):
     world.configure(trial_requests=200, trial_seconds=5, trial_p99_ms=500)
-    world.deploy(TEST_TRAFFIC_HOOK)
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
     probe.load_result = LoadSeen(200, errors, p99_ms)
     assert world.invoke_hook() == hook_status
     assert probe.requests[-1] == f"200 in 5 s: {TEST_LISTENER}/health"
@@ -162,12 +165,12 @@ def test_checks_that_depend_on_the_test_listener_wait_for_it_to_switch_to_green(
 ):
     """The listener is given 45 seconds to switch, and gets no request before then."""
     world.configure(trial_listener_seconds=45, **settings)
-    world.deploy(TEST_TRAFFIC_HOOK)
-    began, request_times = world.hub.now, set()
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
+    began, request_times = world.now, set()
 
     def get(url):
         if url.startswith(TEST_LISTENER):
-            request_times.add(round(world.hub.now - began))
+            request_times.add(round(world.now - began))
         return Reply(bool(settings) or url.startswith(TEST_LISTENER), url)
 
     probe.get = probe.websocket = get
@@ -178,11 +181,16 @@ def test_checks_that_depend_on_the_test_listener_wait_for_it_to_switch_to_green(
 def test_a_grpc_service_is_checked_with_grpc_calls_through_the_test_listener(world, monkeypatch):
     """The hook waits 45 seconds for the listener to switch to green, and then makes nine calls."""
     calls = []
-    monkeypatch.setattr(grpc, "stream", lambda *arguments: calls.append(arguments[:3]) or ())
+
+    def record_target(*arguments):
+        calls.append(arguments[:3])
+        return ()
+
+    monkeypatch.setattr(grpc, "stream", record_target)
     world.configure(
         trial_grpc=True, trial_path="/a.B/C", websocket_path="", trial_listener_seconds=45
     )
-    world.deploy(TEST_TRAFFIC_HOOK)
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
     assert time_hook(world) == ("Succeeded", 45)
     assert calls == [split_url(f"{TEST_LISTENER}/a.B/C")] * 9
 
@@ -191,7 +199,7 @@ def test_a_grpc_service_is_checked_with_grpc_calls_through_the_test_listener(wor
     "digest", [DIGEST, f"sha256:{'4' * 64}", ""], ids=["requested", "different", "unknown"]
 )
 def test_traffic_is_allowed_only_if_green_runs_the_requested_image_digest(world, digest):
-    world.deploy("BeforeAllowTraffic")
+    world.deploy(until_hook="BeforeAllowTraffic")
     world.aws.source.revisions[f"{DEFINITION}12"] = f"{REPOSITORY}:v2"
     world.aws.source.digest = lambda revision: digest
     assert world.invoke_hook() == ("Succeeded" if digest == DIGEST else "Failed")
@@ -200,6 +208,6 @@ def test_traffic_is_allowed_only_if_green_runs_the_requested_image_digest(world,
 
 def test_traffic_is_not_allowed_if_green_runs_the_wrong_revision(world):
     """The deployment is for revision 12."""
-    world.deploy("BeforeAllowTraffic")
+    world.deploy(until_hook="BeforeAllowTraffic")
     world.deployment.green.revision = f"{DEFINITION}11"
     assert world.invoke_hook() == "Failed"

@@ -1,7 +1,6 @@
 """What one run of the periodic reconciler (the ``Keep`` function) repairs and reports.
 
-Its result lists actions as ``deeds``, notifications as ``news``, and reasons why the cluster is
-unprotected as ``gaps``. ``tests/workflows/test_kept.py`` runs it for hours.
+``tests/workflows/test_kept.py`` runs it for hours.
 """
 
 from __future__ import annotations
@@ -9,6 +8,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from types import SimpleNamespace
+from typing import NamedTuple
 
 import pytest
 from botocore.exceptions import ClientError
@@ -21,18 +21,37 @@ from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS, WATCHDOG_GRACE_SECONDS
 from quorumshift.report.pages import status_page
 from tasks.wiring import wiring
-from tests.crash.scripted import B1, B2, B3, BLUE, DENIED, DEPLOYMENT, DOWN, G1
-from tests.sample import DEFINITION, SETTINGS
+from tests.crash.scripted import (
+    ACCESS_DENIED,
+    BLUE,
+    BLUE_1,
+    BLUE_2,
+    BLUE_3,
+    DEPLOYMENT,
+    GREEN_1,
+    SERVER_ERROR,
+)
+from tests.sample import SETTINGS
 
 FULL_LOCK_MINUTES = SETTINGS.policy.lock_minutes
+LOCK_QUORUM, FAIL_HOOK, RELEASE_LOCKS = "hold", "answer", "letGo"  # the actions' stored names
 UPDATE_PROTECTION = "ecs.update_task_protection"
 
 
+class ReconcilerResult(NamedTuple):
+    actions: list[str]
+    failures: list[str]
+    messages: list[str]
+    problems: list[dict]
+
+
 def run_reconciler(world):
-    return world.call("Keep")
+    result = world.call("Keep")
+    assert result.keys() == {"deeds", "failed", "news", "gaps"}
+    return ReconcilerResult(result["deeds"], result["failed"], result["news"], result["gaps"])
 
 
-def read_gap_metric(capsys):
+def read_problem_count_metric(capsys):
     """Return the values of the ``GuardGaps`` metric that were emitted."""
     lines = [json.loads(line) for line in capsys.readouterr().out.splitlines() if "_aws" in line]
     for line in lines:
@@ -44,7 +63,7 @@ def read_gap_metric(capsys):
 
 def abandon_deployment(world, seconds_ago=WATCHDOG_GRACE_SECONDS):
     """Start a deployment and its handover, and then fail both executions."""
-    world.deploy()
+    world.deploy_until_last_hook()
     world.invoke_hook()
     for execution in world.machines.all.values():
         world.machines.stop(execution, "FAILED")
@@ -52,21 +71,23 @@ def abandon_deployment(world, seconds_ago=WATCHDOG_GRACE_SECONDS):
 
 
 def start_external_deployment(world, *, has_hooks):
-    world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
-    world.reach("BeforeInstall")
+    world.deploy_with_another_tool()
+    world.advance_to_hook("BeforeInstall")
     if has_hooks:
         world.invoke_hook()
-    world.reach("AfterInstall")
+    world.advance_to_hook("AfterInstall")
 
 
 def test_the_reconciler_ignores_a_deployment_whose_execution_is_running_or_just_failed(world):
     """During the grace period, cleaning up is the watchdog's job."""
     abandon_deployment(world, seconds_ago=WATCHDOG_GRACE_SECONDS - 1)
-    assert run_reconciler(world) == {"deeds": [], "failed": [], "news": [], "gaps": []}
+    assert run_reconciler(world) == ReconcilerResult(
+        actions=[], failures=[], messages=[], problems=[]
+    )
     for execution in world.machines.all.values():
         execution.status, execution.stopped = "RUNNING", None
     world.sleep(WATCHDOG_GRACE_SECONDS)
-    assert run_reconciler(world)["deeds"] == []
+    assert run_reconciler(world).actions == []
     assert world.messages == []
 
 
@@ -76,35 +97,36 @@ def test_the_reconciler_ignores_a_deployment_whose_execution_is_running_or_just_
 def test_the_reconciler_locks_a_quorum_fails_the_hook_and_stops_an_abandoned_deployment(
     world, description_end
 ):
+    """The deployment's description ends with our metadata in brackets, to which a later release may
+    add words."""
     abandon_deployment(world)
     world.deployment.description = world.deployment.description.replace("]", description_end)
     result = run_reconciler(world)
-    assert result["deeds"] == ["hold", "answer", "stop"]
+    assert result.actions == [LOCK_QUORUM, FAIL_HOOK, "stop"]
     assert world.reported_status == "Failed"
-    assert world.locked == {B1, B2}
+    assert world.locked == {BLUE_1, BLUE_2}
     (message,) = world.messages
-    assert " ".join(result["news"]) in " ".join(message.split())
+    assert " ".join(result.messages) in " ".join(message.split())
 
 
 @pytest.mark.parametrize("error", [Transient, ChangeRefused])
 def test_the_reconciler_still_stops_an_abandoned_deployment_if_locking_fails(world, error):
-    """The actions are ``hold`` (lock a quorum), ``answer`` (fail the hook) and ``stop``."""
     abandon_deployment(world)
     world.answer(UPDATE_PROTECTION, error("not now"))
     result = run_reconciler(world)
-    assert result["deeds"] == ["answer", "stop"]
-    assert result["failed"] == ["hold: not now"]
+    assert result.actions == [FAIL_HOOK, "stop"]
+    assert result.failures == [f"{LOCK_QUORUM}: not now"]
 
 
 def test_between_deployments_a_voters_lock_is_renewed_and_a_non_voters_is_released_silently(world):
-    """B1 votes. G1 is a fourth task that doesn't."""
-    world.lock(B1, minutes=60)
+    """BLUE_1 votes. GREEN_1 is a fourth task that doesn't."""
+    world.lock(BLUE_1, minutes=60)
     world.service.scale(4)
     world.sleep(20)
-    world.lock(G1, minutes=60)
-    assert run_reconciler(world)["deeds"] == ["renew", "letGo", "reconcile"]
-    assert world.locked == {B1}
-    assert world.minutes_locked(B1) == FULL_LOCK_MINUTES
+    world.lock(GREEN_1, minutes=60)
+    assert run_reconciler(world).actions == ["renew", RELEASE_LOCKS, "reconcile"]
+    assert world.locked == {BLUE_1}
+    assert world.minutes_locked(BLUE_1) == FULL_LOCK_MINUTES
     assert world.messages == []
 
 
@@ -112,7 +134,7 @@ def test_between_deployments_a_voters_lock_is_renewed_and_a_non_voters_is_releas
     "start_operation",
     [
         lambda world: world.machines.start("handover", "d-9-green", "{}"),
-        lambda world: world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False),
+        lambda world: world.deploy_with_another_tool(),
     ],
     ids=["a-handover", "a-deployment"],
 )
@@ -121,27 +143,32 @@ def test_a_non_voter_stays_locked_if_a_deployment_or_handover_starts_during_the_
 ):
     world.service.scale(4)
     world.sleep(20)
-    world.lock(G1, minutes=60)
+    world.lock(GREEN_1, minutes=60)
     observe = world.raft.observe
-    world.raft.observe = lambda addresses: (start_operation(world), observe(addresses))[1]
+
+    def start_operation_and_observe(addresses):
+        start_operation(world)
+        return observe(addresses)
+
+    world.raft.observe = start_operation_and_observe
     run_reconciler(world)
-    assert G1 in world.locked
+    assert GREEN_1 in world.locked
 
 
 def test_with_reconciliation_off_only_our_own_old_locks_are_released(world):
-    """Someone else protected B3, for 600 minutes. Nothing is released (``letGo``) during a
+    """Someone else protected BLUE_3, for 600 minutes. Nothing is released during a
     handover."""
     world.configure(policy=replace(SETTINGS.policy, reconcile=False))
-    world.lock(B1, B2, minutes=FULL_LOCK_MINUTES)
-    world.service.lock(world.task(B3), world.hub.now + 600 * 60)
-    assert "letGo" not in run_reconciler(world)["deeds"], "the locks are too recent"
+    world.lock(BLUE_1, BLUE_2, minutes=FULL_LOCK_MINUTES)
+    world.service.lock(world.task(BLUE_3), world.now + 600 * 60)
+    assert RELEASE_LOCKS not in run_reconciler(world).actions, "the locks are too recent"
     world.sleep(EVERY_SECONDS)
     handover = world.machines.start("handover", "reconcile-1", "{}")
-    assert "letGo" not in run_reconciler(world)["deeds"]
+    assert RELEASE_LOCKS not in run_reconciler(world).actions
     world.machines.stop(handover)
-    assert "letGo" in run_reconciler(world)["deeds"]
-    assert world.locked == {B3}
-    assert world.minutes_locked(B3) == 600 - EVERY_SECONDS // 60
+    assert RELEASE_LOCKS in run_reconciler(world).actions
+    assert world.locked == {BLUE_3}
+    assert world.minutes_locked(BLUE_3) == 600 - EVERY_SECONDS // 60
 
 
 @pytest.mark.parametrize("desired", [0, 1, 2])
@@ -154,7 +181,7 @@ def test_too_few_tasks_cause_one_notification_a_day_and_a_metric_until_there_are
         world.service.scale(tasks)
         world.sleep(hours * 3600)
         run_reconciler(world)
-    assert [bool(gaps) for gaps in read_gap_metric(capsys)] == [True, True, True, False]
+    assert [bool(count) for count in read_problem_count_metric(capsys)] == [True, True, True, False]
     assert len(world.messages) == 2
     for message in world.messages:
         assert "2027-01-17 08:00 UTC" in message
@@ -163,25 +190,26 @@ def test_too_few_tasks_cause_one_notification_a_day_and_a_metric_until_there_are
 def test_a_denied_lock_renewal_is_reported_with_the_time_that_the_locks_expire(world):
     """The simulated time is 08:00 UTC, and the locks have four hours left."""
     world.lock(*BLUE, minutes=240)
-    world.answer(UPDATE_PROTECTION, DENIED)
+    world.answer(UPDATE_PROTECTION, ACCESS_DENIED)
     run_reconciler(world)
     (message,) = world.messages
     assert "2027-01-15 12:00 UTC" in message
 
 
 def test_a_lock_renewal_that_fails_once_is_retried_without_a_notification(world):
+    """With four hours left, the locks are due for renewal."""
     world.lock(*BLUE, minutes=240)
-    restore = world.answer(UPDATE_PROTECTION, lambda **_: restore() or DOWN)
-    assert run_reconciler(world)["gaps"] == []
+    world.fail_once(UPDATE_PROTECTION, SERVER_ERROR)
+    assert run_reconciler(world).problems == []
     assert world.messages == []
-    assert world.minutes_locked(B1) == FULL_LOCK_MINUTES
+    assert world.minutes_locked(BLUE_1) == FULL_LOCK_MINUTES
 
 
 @pytest.mark.parametrize(
     ("response", "error"),
     [
-        pytest.param(DOWN, Transient, id="outage"),
-        pytest.param(DENIED, ClientError, id="access denied"),
+        pytest.param(SERVER_ERROR, Transient, id="outage"),
+        pytest.param(ACCESS_DENIED, ClientError, id="access denied"),
     ],
 )
 @pytest.mark.parametrize(
@@ -199,8 +227,8 @@ def test_a_failed_reconciler_run_is_reported_and_still_renews_old_locks(
     with pytest.raises(error):
         run_reconciler(world)
     assert len(world.messages) == 1
-    assert read_gap_metric(capsys) == [1]
-    assert world.minutes_locked(B1) == minutes_after
+    assert read_problem_count_metric(capsys) == [1]
+    assert world.minutes_locked(BLUE_1) == minutes_after
 
 
 def test_the_reconciler_raises_without_notifying_if_the_service_does_not_exist_yet(world):
@@ -215,14 +243,14 @@ def test_a_notification_is_retried_after_an_sns_outage_and_repeated_during_a_log
     silence."""
     world.lock(*BLUE, minutes=FULL_LOCK_MINUTES)
     world.service.scale(1)
-    restore = world.answer("sns.publish", DOWN)
+    restore = world.answer("sns.publish", SERVER_ERROR)
     with pytest.raises(Transient):
         run_reconciler(world)
     restore()
     run_reconciler(world)
     assert len(world.messages) == 1
     for call in ("logs.get_log_events", "logs.create_log_stream"):
-        world.answer(call, DOWN)
+        world.answer(call, SERVER_ERROR)
     run_reconciler(world)
     assert len(world.messages) == 2
 
@@ -233,13 +261,13 @@ def test_an_external_deployment_is_stopped_unless_it_uses_our_lifecycle_hooks(wo
     assert world.call("Observe", {"deploymentId": DEPLOYMENT})["unguarded"] == (
         "" if has_hooks else DEPLOYMENT
     )
-    assert run_reconciler(world)["gaps"] == []
+    assert run_reconciler(world).problems == []
     assert world.deployment.stopped == (not has_hooks)
     assert len(world.messages) == (0 if has_hooks else 1)
 
 
 def test_our_own_deployment_is_not_stopped_if_step_functions_does_not_list_its_execution(world):
-    world.deploy("AfterInstall")
+    world.deploy(until_hook="AfterInstall")
     world.answer("stepfunctions.list_executions", {"executions": []})
     run_reconciler(world)
     assert world.deployment.stopped is False
@@ -248,7 +276,7 @@ def test_our_own_deployment_is_not_stopped_if_step_functions_does_not_list_its_e
 
 def test_a_quorum_loss_during_an_external_deployment_is_reported_once(world):
     start_external_deployment(world, has_hooks=True)
-    world.lose(B2, B3)
+    world.lose(BLUE_2, BLUE_3)
     world.sleep(3)
     run_reconciler(world)
     run_reconciler(world)
@@ -258,11 +286,13 @@ def test_a_quorum_loss_during_an_external_deployment_is_reported_once(world):
 
 def test_malformed_lock_and_auto_scaling_tags_are_reported_in_one_notification(world):
     world.lock(*BLUE, minutes=FULL_LOCK_MINUTES)
-    world.task(B2).tags = {"quorumshift:lock:1": "ends:tomorrow"}
+    world.task(BLUE_2).tags = {"quorumshift:lock:1": "ends:tomorrow"}
     world.aws.tags["quorumshift:suspended:d-0"] = "was:i"
     run_reconciler(world)
     (message,) = world.messages
-    assert all(part in message for part in ("quorumshift:lock:1", B2, "quorumshift:suspended:d-0"))
+    assert all(
+        part in message for part in ("quorumshift:lock:1", BLUE_2, "quorumshift:suspended:d-0")
+    )
 
 
 def test_status_reports_a_deployment_without_hooks_and_too_few_tasks_as_unguarded(

@@ -11,7 +11,7 @@ from botocore.exceptions import ReadTimeoutError
 from quorumshift.config.checks import OwnCheck
 from quorumshift.ports.traffic import StatusSeen
 from tests.adapters.aws.api import refusal
-from tests.crash.scripted import DEPLOYMENT, DOWN, run_deployment
+from tests.crash.scripted import DEPLOYMENT, SERVER_ERROR, run_deployment
 from tests.sample import SETTINGS
 from tests.tasks.stubs import payload, shift_traffic
 
@@ -28,7 +28,7 @@ def deploy_with_checks(world, response, *checks, hook="BeforeAllowTraffic"):
     world.answer(
         "lambda.invoke", lambda **_: payload(response() if callable(response) else response)
     )
-    world.deploy(hook)
+    world.deploy(until_hook=hook)
 
 
 def shift_and_poll(world, green_percent=10):
@@ -80,7 +80,12 @@ def test_custom_checks_do_not_run_if_green_fails_its_health_check(world, probe):
 
 def test_a_check_that_takes_exactly_its_timeout_passes(world, probe):
     deploy_with_checks(world, PASS, HTTP_CHECK, hook=TEST_TRAFFIC_HOOK)
-    probe.status = lambda url, seconds: world.sleep(seconds) or StatusSeen(200, url)
+
+    def respond_at_timeout(url, seconds):
+        world.sleep(seconds)
+        return StatusSeen(200, url)
+
+    probe.status = respond_at_timeout
     assert world.invoke_hook() == "Succeeded"
 
 
@@ -89,7 +94,7 @@ def test_while_codedeploy_shifts_the_traffic_each_step_is_checked_once(world, lo
     """Polls don't run the checks at 0% or 100%."""
     deploy_with_checks(world, PASS)
     if logs_are_down:
-        world.answer("logs.put_log_events", DOWN)
+        world.answer("logs.put_log_events", SERVER_ERROR)
     assert {
         shift_and_poll(world, green_percent)["decision"]
         for green_percent in (0, 0, 10, 10, 20, 20, 100)
@@ -144,12 +149,21 @@ def test_a_throttled_check_passes_if_its_retry_passes(world):
 
 def test_a_check_that_passes_after_its_timeout_counts_as_failed(world):
     """The check takes 6 seconds, and its timeout is 5."""
-    deploy_with_checks(world, lambda: world.sleep(6) or PASS)
+
+    def pass_slowly():
+        world.sleep(6)
+        return PASS
+
+    deploy_with_checks(world, pass_slowly)
     assert shift_and_poll(world)["error"] == "OwnCheckFailed"
 
 
 def test_a_check_that_fails_after_the_deployment_has_succeeded_is_ignored(world):
-    deploy_with_checks(world, lambda: world.succeed() or FAIL)
+    def fail_after_success():
+        world.mark_deployment_succeeded()
+        return FAIL
+
+    deploy_with_checks(world, fail_after_success)
     assert shift_and_poll(world, green_percent=90)["decision"] == "succeeded"
 
 
@@ -181,5 +195,5 @@ def test_with_ecs_checks_run_once_per_traffic_step_and_a_failure_rolls_back(resp
         engine="ecs",
         checks=(FUNCTION_CHECK,),
     )
-    assert world.end == end
+    assert world.final_state_and_error == end
     assert checked_percents == [0, 10, 50]

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from tests.crash.scripted import (
-    B1,
-    B2,
-    B3,
+    ACCESS_DENIED,
     BLUE,
-    DENIED,
-    DOWN,
-    G1,
-    G2,
+    BLUE_1,
+    BLUE_2,
+    BLUE_3,
+    GREEN_1,
+    GREEN_2,
+    SERVER_ERROR,
 )
-from tests.sample import DEFINITION, SETTINGS
+from tests.sample import SETTINGS
 
 
 def start_reconciliation(world):
@@ -29,131 +29,133 @@ def replace_tasks(world, *lost):
 
 def time_handover(world):
     """Run the latest handover, and return its final decision and how many seconds it took."""
-    began = world.hub.now
-    return world.run_handover().ended.state["plan"]["decision"], world.hub.now - began
+    began = world.now
+    return world.run_handover().ended.state["plan"]["decision"], world.now - began
 
 
-@pytest.mark.parametrize("lost", [B1, B2], ids=["leader", "follower"])
+@pytest.mark.parametrize("lost", [BLUE_1, BLUE_2], ids=["leader", "follower"])
 def test_the_vote_of_a_lost_task_goes_to_its_replacement(world, lost):
     replace_tasks(world, lost)
     assert [start_reconciliation(world)] == [*world.handovers]
     assert world.run_handover().ended.at == "VotesInPlace"
-    assert world.locked == world.voters == {*BLUE, G1} - {lost}
+    assert world.locked == world.voters == {*BLUE, GREEN_1} - {lost}
     assert world.messages == []
     assert start_reconciliation(world) == ""
 
 
 def test_concluding_a_handover_locks_a_voter_that_has_lost_its_lock(world):
-    replace_tasks(world, B2)
+    replace_tasks(world, BLUE_2)
     start_reconciliation(world)
     state = world.run_handover(until="Conclude").data
-    world.service.lock(world.task(B3), None)
+    world.unlock(BLUE_3)
     world.call("Conclude", state)
     assert world.locked == world.voters
 
 
 def test_two_events_about_the_same_lost_task_start_one_handover(world):
-    replace_tasks(world, B2)
+    replace_tasks(world, BLUE_2)
     world.answer("stepfunctions.list_executions", {"executions": []})  # as if simultaneous
     assert {start_reconciliation(world) for _ in range(2)} == {*world.handovers}
     assert len(world.handovers) == 1
 
 
 def test_no_reconciliation_starts_during_another_handover_or_a_deployment(world):
-    replace_tasks(world, B2)
+    replace_tasks(world, BLUE_2)
     other = world.machines.start("handover", "d-9-blue-1", "{}")
     assert start_reconciliation(world) == ""
     world.machines.stop(other)
-    world.deploy("BeforeInstall")
+    world.deploy(until_hook="BeforeInstall")
     assert start_reconciliation(world) == ""
 
 
 def test_a_reconciliation_changes_no_votes_or_locks_once_a_deployment_has_started(world):
-    replace_tasks(world, B2)
+    replace_tasks(world, BLUE_2)
     start_reconciliation(world)
-    world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
-    world.reach("BeforeInstall")
-    world.lock(B1, B3)
+    world.deploy_with_another_tool()
+    world.advance_to_hook("BeforeInstall")
+    world.lock(BLUE_1, BLUE_3)
     world.run_handover()
     assert world.voters == {*BLUE}
-    assert world.locked == {B1, B3}
+    assert world.locked == {BLUE_1, BLUE_3}
 
 
 def test_reconcile_raises_if_it_is_not_allowed_to_start_the_handover(world):
-    replace_tasks(world, B2)
-    world.answer("stepfunctions.start_execution", DENIED)
+    replace_tasks(world, BLUE_2)
+    world.answer("stepfunctions.start_execution", ACCESS_DENIED)
     with pytest.raises(Exception, match="AccessDenied"):
         start_reconciliation(world)
 
 
 def test_a_permanent_quorum_loss_is_reported_once_without_waiting_for_the_deadline(world):
-    replace_tasks(world, B2)
+    replace_tasks(world, BLUE_2)
     start_reconciliation(world)
-    replace_tasks(world, B3)  # a crash, and a lost zone a moment later
+    replace_tasks(world, BLUE_3)  # a crash, and a lost zone a moment later
     decision, seconds = time_handover(world)
     assert decision == "blocked"
     assert seconds < SETTINGS.policy.settle_deadline_seconds
     assert start_reconciliation(world)
     world.run_handover()
-    replace_tasks(world, G1, G2)  # they cannot join, and are replaced again and again
+    replace_tasks(world, GREEN_1, GREEN_2)  # they cannot join, and are replaced again and again
     assert start_reconciliation(world) == ""
     (message,) = world.messages
     assert "quorumshift recover" in message
 
 
 def test_the_quorum_loss_notification_is_retried_if_sns_fails_once(world):
-    replace_tasks(world, B2, B3)
+    replace_tasks(world, BLUE_2, BLUE_3)
     start_reconciliation(world)
-    restore = world.answer("sns.publish", lambda **_: restore() or DOWN)
+    world.fail_once("sns.publish", SERVER_ERROR)
     world.run_handover()
     assert len(world.list_calls("publish")) == 2
     assert len(world.messages) == 1
 
 
 def test_with_one_voter_lost_and_one_unreachable_both_are_reported_and_neither_is_removed(world):
-    world.silence(B3)
-    replace_tasks(world, B2)
+    world.make_unresponsive(BLUE_3)
+    replace_tasks(world, BLUE_2)
     start_reconciliation(world)
     assert time_handover(world)[0] == "blocked"
     assert world.voters == {*BLUE}
     (message,) = world.messages
-    assert B2 in message
-    assert B3 in message
+    assert BLUE_2 in message
+    assert BLUE_3 in message
 
 
 def test_an_unreachable_voter_is_reported_once_at_the_settle_deadline_and_keeps_its_vote(world):
-    world.silence(B3)
+    world.make_unresponsive(BLUE_3)
     start_reconciliation(world)
     decision, seconds = time_handover(world)
     assert decision == "blocked"
     assert 0 <= seconds - SETTINGS.policy.settle_deadline_seconds < 15
     (message,) = world.messages
-    assert B3 in message
+    assert BLUE_3 in message
     assert start_reconciliation(world) == ""
     assert world.voters == {*BLUE}
 
 
-@pytest.mark.parametrize("unresponsive", [(B3,), (B2, B3)], ids=["one voter", "two voters"])
+@pytest.mark.parametrize(
+    "unresponsive", [(BLUE_3,), (BLUE_2, BLUE_3)], ids=["one voter", "two voters"]
+)
 def test_a_brief_voter_outage_is_not_reported_and_a_later_one_is_reconciled_again(
     world, unresponsive
 ):
     """The containers restart within their tasks after 8 seconds, and keep their disks."""
-    world.silence(*unresponsive)
+    world.make_unresponsive(*unresponsive)
     assert start_reconciliation(world)
-    world.hub.after(8, lambda: world.silence(*unresponsive, up=True))
+    world.after_seconds(8, lambda: world.make_responsive(*unresponsive))
     world.run_handover(until="Act")
     assert time_handover(world)[0] == "done"
     assert world.messages == []
     assert world.voters == {*BLUE}
-    world.silence(*unresponsive)
+    world.make_unresponsive(*unresponsive)
     assert start_reconciliation(world)
 
 
 def test_a_voter_whose_task_is_not_listed_for_a_moment_keeps_its_vote(world):
     start_reconciliation(world)
-    stale = {"taskArns": [f"arn:{B1}", f"arn:{B2}"]}
+    stale = {"taskArns": [f"arn:{BLUE_1}", f"arn:{BLUE_2}"]}
     restore = world.answer("ecs.list_tasks", stale)
-    world.hub.after(5, restore)
+    world.after_seconds(5, restore)
     world.run_handover()
     assert world.voters == {*BLUE}
 

@@ -19,7 +19,7 @@ from tests.adapters.aws.api import refusal
 from tests.crash.scripted import Stepped
 from tests.tasks.webhook import Answer, Webhooks, webhooks
 
-WEBHOOK, NEW_WEBHOOK = "/services/T0/B0/hunter2", "/services/T0/B1/hunter3"
+WEBHOOK, NEW_WEBHOOK = "/services/T0/B0/hunter2", "/services/T0/BLUE_1/hunter3"
 SECRET, READ_SECRET = "sample/slack", "secretsmanager.get_secret_value"
 
 
@@ -86,19 +86,19 @@ def test_a_retry_waits_for_the_retry_after_header_or_else_one_second(
     seconds: float,
 ) -> None:
     server.answers[WEBHOOK] = [first_response, Answer()]
-    before = world.hub.now
+    before = world.now
     post_notification()
     assert len(server.received) == 2
-    assert world.hub.now - before == pytest.approx(seconds)
+    assert world.now - before == pytest.approx(seconds)
 
 
 def test_a_long_slack_outage_raises_a_transient_error_so_that_lambda_retries(
     world: Stepped, server: Webhooks, secret_versions: list[str]
 ) -> None:
     server.answers[WEBHOOK] = [Answer(500, "rollup_error")]
-    before = world.hub.now
+    before = world.now
     assert_post_fails(Transient, "500 rollup_error")
-    assert world.hub.now - before <= adapter.RETRY_SECONDS
+    assert world.now - before <= adapter.RETRY_SECONDS
     server.received.clear()
     server.answers[WEBHOOK] = [Answer(429, "rate_limited", {"Retry-After": "3600"})]
     assert_post_fails(Transient, "429 rate_limited")

@@ -13,7 +13,18 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 from tasks.wiring import evidence
-from tests.crash.scripted import B1, BLUE, DENIED, DEPLOYMENT, DOWN, G1
+from tests.crash.scripted import (
+    ACCESS_DENIED,
+    AFTER_BAKE,
+    BLUE,
+    BLUE_1,
+    DEPLOYMENT,
+    GREEN_1,
+    HAD_DEPLOYMENT,
+    HANDOVER_TO_BLUE,
+    HANDOVER_TO_GREEN,
+    SERVER_ERROR,
+)
 from tests.crash.world import status_changed
 from tests.sample import ACCOUNT, EXECUTION
 from tests.tasks.conftest import ECS_ENGINE
@@ -30,21 +41,21 @@ def end_and_run_watchdog(world, execution, status, **detail):
 def test_the_watchdog_stops_a_dead_executions_deployment_and_starts_a_handover_to_blue(
     world, status
 ):
-    world.deploy()
-    assert end_and_run_watchdog(world, world.first, status)["touched"]
+    world.deploy_until_last_hook()
+    assert end_and_run_watchdog(world, world.deploy_execution, status)[HAD_DEPLOYMENT]
     assert world.deployment.stopped is True
-    assert [*world.handovers] == ["blue-1"]
+    assert [*world.handovers] == [HANDOVER_TO_BLUE]
     (message,) = world.messages
     assert DEPLOYMENT in message
 
 
 def test_the_watchdog_does_nothing_if_the_execution_has_finished_its_own_rollback(world):
-    world.deploy()
-    world.stop()
+    world.deploy_until_last_hook()
+    world.stop_deployment()
     world.sleep(10)
     world.run_state("PollDeployment")
     world.run_state("VerifyRollback")
-    assert not end_and_run_watchdog(world, world.first, "FAILED")["touched"]
+    assert not end_and_run_watchdog(world, world.deploy_execution, "FAILED")[HAD_DEPLOYMENT]
     assert world.handovers == {}
     assert world.messages == []
 
@@ -53,18 +64,18 @@ def test_the_watchdog_does_nothing_if_the_execution_has_finished_its_own_rollbac
     ("members", "locked", "handovers"),
     [
         pytest.param((), {*BLUE}, [], id="green never joined"),
-        pytest.param((G1,), {G1}, ["blue-1"], id="green has joined"),
+        pytest.param((GREEN_1,), {GREEN_1}, [HANDOVER_TO_BLUE], id="green has joined"),
     ],
 )
 def test_after_a_stop_the_watchdog_unlocks_a_green_task_unless_it_is_still_a_member(
     world, members, locked, handovers
 ):
-    """The deployment ended while no function could run, so G1 still has its lock."""
-    world.deploy()
-    world.admit(*members)
-    world.lock(G1)
+    """The deployment ended while no function could run, so GREEN_1 still has its lock."""
+    world.deploy_until_last_hook()
+    world.add_members(*members)
+    world.lock(GREEN_1)
     world.deployment.status = "Stopped"
-    end_and_run_watchdog(world, world.first, "FAILED")
+    end_and_run_watchdog(world, world.deploy_execution, "FAILED")
     assert world.locked == locked
     assert [*world.handovers] == handovers
     assert len(world.messages) == 1
@@ -75,42 +86,41 @@ def test_the_watchdog_waits_for_an_in_flight_deployment_and_does_nothing_if_none
     world, seconds_left
 ):
     """A deployment can still appear up to ``IN_FLIGHT_SECONDS`` after its execution was aborted."""
-    world.validate()
-    world.lock(B1)
-    now = world.hub.now
-    result = end_and_run_watchdog(
-        world, world.first, "ABORTED", stopDate=(now + seconds_left - IN_FLIGHT_SECONDS) * 1000
-    )
-    assert world.hub.now == pytest.approx(now + seconds_left, abs=0.5)
-    assert result["touched"] is False
-    assert world.locked == {B1}
+    world.validate_request()
+    world.lock(BLUE_1)
+    wait_ends_at = world.now + seconds_left
+    aborted_at_ms = (wait_ends_at - IN_FLIGHT_SECONDS) * 1000
+    result = end_and_run_watchdog(world, world.deploy_execution, "ABORTED", stopDate=aborted_at_ms)
+    assert world.now == pytest.approx(wait_ends_at, abs=0.5)
+    assert result[HAD_DEPLOYMENT] is False
+    assert world.locked == {BLUE_1}
     assert world.handovers == {}
 
 
 def test_the_watchdog_does_not_roll_back_a_deployment_that_has_succeeded(world):
-    world.deploy()
-    world.succeed()
-    end_and_run_watchdog(world, world.first, "ABORTED")
+    world.deploy_until_last_hook()
+    world.mark_deployment_succeeded()
+    end_and_run_watchdog(world, world.deploy_execution, "ABORTED")
     assert world.list_calls("stop_deployment") == []
     assert world.handovers == {}
 
 
 def test_the_watchdog_starts_no_handover_if_it_cannot_stop_the_deployment(world):
-    world.deploy()
-    world.answer("codedeploy.stop_deployment", DENIED)
-    end_and_run_watchdog(world, world.first, "ABORTED")
+    world.deploy_until_last_hook()
+    world.answer("codedeploy.stop_deployment", ACCESS_DENIED)
+    end_and_run_watchdog(world, world.deploy_execution, "ABORTED")
     assert world.handovers == {}
 
 
 def test_the_watchdog_starts_a_handover_to_blue_even_if_rereading_the_deployment_fails(world):
-    world.deploy()
-    world.admit(G1)
-    world.stop()
+    world.deploy_until_last_hook()
+    world.add_members(GREEN_1)
+    world.stop_deployment()
     stopped_deployment = world.aws.operations["codedeploy"]["get_deployment"](DEPLOYMENT)
     replies = iter([stopped_deployment, Transient("down")])
     world.answer("codedeploy.get_deployment", lambda **_: next(replies, stopped_deployment))
-    assert "down" in end_and_run_watchdog(world, world.first, "ABORTED")["cause"]
-    assert [*world.handovers] == ["blue-1"]
+    assert "down" in end_and_run_watchdog(world, world.deploy_execution, "ABORTED")["cause"]
+    assert [*world.handovers] == [HANDOVER_TO_BLUE]
 
 
 @ECS_ENGINE
@@ -130,8 +140,8 @@ def test_the_watchdog_starts_a_handover_to_blue_even_if_rereading_the_deployment
 def test_the_notification_has_the_image_and_initiator_only_if_the_input_is_valid(
     world, execution_input, is_valid
 ):
-    world.validate()
-    end_and_run_watchdog(world, world.first, "ABORTED", input=execution_input)
+    world.validate_request()
+    end_and_run_watchdog(world, world.deploy_execution, "ABORTED", input=execution_input)
     (message,) = world.messages
     assert ("v9" in message) == is_valid
     assert (" ada" in message) == is_valid
@@ -139,17 +149,17 @@ def test_the_notification_has_the_image_and_initiator_only_if_the_input_is_valid
 
 
 def test_a_redriven_execution_adopts_its_stopped_deployment_instead_of_creating_another(world):
-    world.deploy()
-    end_and_run_watchdog(world, world.first, "ABORTED")
+    world.deploy_until_last_hook()
+    end_and_run_watchdog(world, world.deploy_execution, "ABORTED")
     assert world.run_state("CreateDeployment")["adopted"] is True
     assert world.list_calls("create_deployment") == []
     assert world.run_state("PollDeployment")["meaning"]["decision"] == "failed"
 
 
 def start_handover(world, **overrides):
-    world.deploy()
-    world.invoke_hook(hookDetails={"waited": 300})
-    execution = world.handovers["green"]
+    world.deploy_until_last_hook()
+    world.invoke_hook(**AFTER_BAKE)
+    execution = world.handovers[HANDOVER_TO_GREEN]
     execution.given = json.dumps(json.loads(execution.given) | overrides)
     return execution
 
@@ -172,16 +182,18 @@ def test_the_watchdog_resumes_a_recently_aborted_handover_once_and_otherwise_fai
     event, because DescribeExecution may be out of date."""
     execution = start_handover(world)
     world.sleep(1)
-    began = (world.hub.now - age_seconds) * 1000
+    began = (world.now - age_seconds) * 1000
     assert end_and_run_watchdog(world, execution, status, startDate=began, **detail)["fate"] == fate
-    assert (execution.redrives, len(world.messages)) == ((1, 1) if fate == "resume" else (0, 0))
+    resumes = 1 if fate == "resume" else 0
+    assert execution.redrives == resumes
+    assert len(world.messages) == resumes
     assert world.reported_status == ("Failed" if fate == "answer" else "")
 
 
 @pytest.mark.parametrize("call", ["codedeploy.get_deployment", "stepfunctions.redrive_execution"])
 def test_the_watchdog_fails_the_hook_if_it_cannot_resume_the_handover(world, call):
     execution = start_handover(world)
-    world.answer(call, DENIED)
+    world.answer(call, ACCESS_DENIED)
     end_and_run_watchdog(world, execution, "ABORTED")
     assert execution.redrives == 0
     assert world.reported_status == "Failed"
@@ -198,9 +210,9 @@ def test_the_watchdog_ignores_a_handover_that_has_already_completed_its_hook(wor
 
 
 def test_an_aborted_handover_to_blue_is_resumed_once_and_logs_no_hook_failure(world):
-    execution = start_handover(world, goal="blue", lifecycleEventHookExecutionId="")
-    world.stop()
-    restore = world.answer("stepfunctions.redrive_execution", DOWN)
+    execution = start_handover(world, goal="blue", lifecycleEventHookExecutionId="")  # no hook
+    world.stop_deployment()
+    restore = world.answer("stepfunctions.redrive_execution", SERVER_ERROR)
     with pytest.raises(Transient):  # so Lambda tries again
         end_and_run_watchdog(world, execution, "ABORTED")
     restore()
@@ -291,7 +303,7 @@ def test_the_watchdog_fails_a_hook_whose_function_crashed_and_reports_why(
     world, context, payload, expected_text, error
 ):
     """Lambda sends the watchdog a record of each asynchronous invocation that it gives up on."""
-    world.deploy("AfterInstall")
+    world.deploy(until_hook="AfterInstall")
     function = f"arn:aws:lambda:us-east-1:{ACCOUNT}:function:sample-after-install:$LATEST"
     record = {"requestContext": {"functionArn": function, **context}, "requestPayload": world.event}
     world.call("Watchdog", record | ({} if payload is None else {"responsePayload": payload}))

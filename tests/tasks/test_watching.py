@@ -9,7 +9,7 @@ from quorumshift.domain.errors import ChangeRefused, RollbackFailed, Transient
 from quorumshift.domain.handover.locks import RENEWALS_PER_LOCK
 from tests.crash.aws import ALARM
 from tests.crash.engine import Deployment
-from tests.crash.scripted import B1, B2, G1, run_deployment
+from tests.crash.scripted import BLUE_1, BLUE_2, GREEN_1, HANDOVER_TO_BLUE, run_deployment
 from tests.sample import SETTINGS
 
 FULL_LOCK_MINUTES = SETTINGS.policy.lock_minutes
@@ -22,10 +22,10 @@ def poll_deployment(world, **state):
 
 
 def test_a_poll_observes_alarms_lost_tasks_checks_and_the_cluster(world):
-    world.deploy("BeforeInstall")
+    world.deploy(until_hook="BeforeInstall")
     world.invoke_hook()
-    world.reach("AfterInstall")
-    world.lose(G1)
+    world.advance_to_hook("AfterInstall")
+    world.lose(GREEN_1)
     describe = world.aws.operations["ecs"]["describe_tasks"]
     crashed = {"stopCode": "EssentialContainerExited"}
     world.answer(
@@ -41,7 +41,7 @@ def test_a_poll_observes_alarms_lost_tasks_checks_and_the_cluster(world):
 
 def test_a_failed_poll_keeps_the_last_observation_and_records_the_time_and_error(world):
     """``unseen`` holds the error, and ``waited`` is two 30-second poll intervals."""
-    world.deploy("AfterInstall")
+    world.deploy(until_hook="AfterInstall")
     previous = poll_deployment(world)
     restore = world.answer(GET_DEPLOYMENT, Transient("down"))
     world.sleep(1)
@@ -67,7 +67,7 @@ def test_a_wait_that_an_event_ends_early_counts_only_the_time_that_it_lasted(
     world, woken, waited, early
 ):
     """The poll interval is 30 seconds. ``early`` counts the waits that were cut short."""
-    world.deploy()
+    world.deploy_until_last_hook()
     observation = poll_deployment(world, woken=woken)
     assert observation["waited"] == waited
     assert observation["early"] == early
@@ -77,7 +77,7 @@ def test_a_flood_of_wake_up_events_cannot_postpone_the_deadline_forever(world):
     """After ``MAX_EARLY_POLLS`` shortened waits, each counts as 30 seconds, so 20 more make 10
     minutes."""
     world.configure(deadline_minutes=10)
-    world.deploy()
+    world.deploy_until_last_hook()
     for _ in range(MAX_EARLY_POLLS + 20):
         observation = poll_deployment(world, woken=woken_after(0))
     assert observation["waited"] == 600
@@ -93,17 +93,11 @@ def test_a_poll_waits_about_five_seconds_for_a_failed_hooks_reason_to_appear_in_
 
     def fail_first_hook(world, function, times):
         if function == "BeforeInstall":
-            put = world.aws.operations["logs"]["put_log_events"]
-            world.answer(
-                "logs.put_log_events",
-                lambda **request: world.hub.after(log_delay, lambda: put(**request)) or {},
-            )
-            restore = world.answer(
-                "ecs.get_task_protection", lambda **_: restore() or ValueError("no")
-            )
+            world.delay_logs(seconds=log_delay)
+            world.fail_once("ecs.get_task_protection", ValueError("no"))
 
     world = run_deployment("events@0", fail_first_hook)
-    assert world.first.data["observation"]["meaning"]["error"] == error
+    assert world.deploy_execution.data["observation"]["meaning"]["error"] == error
 
 
 @pytest.mark.parametrize(
@@ -120,7 +114,7 @@ def test_a_poll_locks_a_quorum_while_green_exists_except_during_the_handover(
     world, hook, last_hook_status, status, locks
 ):
     """A quorum is two of the three voters. The handover manages its own locks."""
-    world.deploy(hook)
+    world.deploy(until_hook=hook)
     world.deployment.stages["AfterAllowTraffic"], world.deployment.status = last_hook_status, status
     poll_deployment(world)
     assert len(world.locked) == locks
@@ -137,20 +131,20 @@ def test_a_poll_renews_the_locks_once_a_third_of_their_duration_has_passed(
     world, seconds_early, minutes_left
 ):
     world.configure(deadline_minutes=1440)
-    world.deploy("AfterInstall")
+    world.deploy(until_hook="AfterInstall")
     observation = poll_deployment(world)
     world.state["observation"] = observation | {"renewed": observation["waited"]}
-    world.lock(B1, B2, minutes=FULL_LOCK_MINUTES - 5)
+    world.lock(BLUE_1, BLUE_2, minutes=FULL_LOCK_MINUTES - 5)
     world.state["timing"]["pollSeconds"] = (
         FULL_LOCK_MINUTES * 60 // RENEWALS_PER_LOCK - seconds_early
     )
     poll_deployment(world)
-    assert world.minutes_locked(B1) == minutes_left
+    assert world.minutes_locked(BLUE_1) == minutes_left
 
 
 @pytest.mark.parametrize("error", [Transient, ChangeRefused])
 def test_a_locking_failure_is_logged_and_the_deployment_continues(world, capsys, error):
-    world.deploy("AfterInstall")
+    world.deploy(until_hook="AfterInstall")
     world.answer("ecs.update_task_protection", error("not now"))
     assert poll_deployment(world)["meaning"]["decision"] == "wait"
     assert "not now" in capsys.readouterr().out
@@ -161,8 +155,8 @@ def test_a_rollback_that_never_finishes_fails_at_the_deadline(world, is_readable
     """The error has the rollback's ID (which contains UNDO), or the reason why it couldn't be
     read."""
     world.configure(deadline_minutes=2)
-    world.deploy()
-    world.stop()
+    world.deploy_until_last_hook()
+    world.stop_deployment()
     if not is_readable:
         world.answer(GET_DEPLOYMENT, Transient("down"))
     assert [world.run_state("PollRollback")["waited"] for _ in range(4)] == [0, 30, 60, 90]
@@ -170,16 +164,16 @@ def test_a_rollback_that_never_finishes_fails_at_the_deadline(world, is_readable
         world.run_state("PollRollback")
 
 
-@pytest.mark.parametrize(("superseded", "handovers"), [(False, ["blue-1"]), (True, [])])
+@pytest.mark.parametrize(("superseded", "handovers"), [(False, [HANDOVER_TO_BLUE]), (True, [])])
 def test_a_rollback_starts_one_handover_to_blue_unless_a_newer_deployment_is_running(
     world, superseded, handovers
 ):
-    world.deploy()
-    world.admit(G1)
-    world.lock(G1)
-    world.stop()
+    world.deploy_until_last_hook()
+    world.add_members(GREEN_1)
+    world.lock(GREEN_1)
+    world.stop_deployment()
     if superseded:
-        world.engine.all["d-9"] = Deployment("d-9", "by hand", "", world.hub.now + 1, "InProgress")
+        world.deployments["d-9"] = Deployment("d-9", "by hand", "", world.now + 1, "InProgress")
     for _ in range(2):
         world.run_state("PollRollback")
     assert [*world.handovers] == handovers

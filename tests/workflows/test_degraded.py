@@ -11,10 +11,19 @@ import pytest
 from quorumshift.config import OwnCheck
 from quorumshift.domain.errors import ClusterUnsafe, DeploymentActive
 from quorumshift.registry import server_kind
-from tests.crash.degraded import CONDITIONS, FIX, DegradedWorld
+from tests.crash.degraded import ALLOW_DEGRADED_REQUEST, CONDITIONS, DegradedWorld
 from tests.crash.functions import handler
 from tests.crash.machines import HANDOVER
-from tests.crash.scripted import B1, B2, B3, DEPLOYMENT, G1, IMAGE, Scripted, Stepped
+from tests.crash.scripted import (
+    BLUE_1,
+    BLUE_2,
+    BLUE_3,
+    DEPLOYMENT,
+    GREEN_1,
+    IMAGE,
+    Scripted,
+    Stepped,
+)
 
 pytestmark = [pytest.mark.extended, pytest.mark.parametrize("engine", ["codedeploy", "ecs"])]
 ALARMS = {"blue-hosts": "blue", "green-hosts": "green"}
@@ -43,6 +52,26 @@ def find_green_voters(world):
     }
 
 
+def make_old_image_unpullable(world):
+    world.old, start_task = world.service.primary, world.service._runs
+
+    def start_unless_old(task):
+        if task.set is world.old:
+            world.service.end(task, "CannotPullContainerError")
+        else:
+            start_task(task)
+
+    world.service._runs = start_unless_old
+
+
+def lose_one_old_voter(world):
+    world.lose(next(task.address for task in world.old.tasks if task.address in world.voters))
+
+
+def relax_voter_invariant(world, *, minimum_voters):
+    world.watcher.fewest_voters = lambda: minimum_voters
+
+
 def add_group_alarms(world):
     """Give each target group an alarm that stops deployments."""
     world.aws.alarm_groups = ALARMS
@@ -57,7 +86,7 @@ def test_deploying_to_a_degraded_cluster_ends_with_every_voter_green_and_locked(
 ):
     world = make_degraded_cluster(engine, condition, size)
     run_with_invariants(world)
-    assert world.end == ("Deployed", "")
+    assert world.final_state_and_error == ("Deployed", "")
     assert len(find_green_voters(world) & world.locked) == size
 
 
@@ -68,7 +97,7 @@ def test_a_normal_deployment_to_a_degraded_cluster_fails_and_suggests_allow_degr
     world = make_degraded_cluster(engine, condition)
     world.request = {"image": IMAGE}
     run_with_invariants(world)
-    assert world.end == ("Failed", "ClusterUnsafe")
+    assert world.final_state_and_error == ("Failed", "ClusterUnsafe")
     assert "--allow-degraded" in world.cause
 
 
@@ -76,14 +105,14 @@ def test_a_normal_deployment_to_a_degraded_cluster_fails_and_suggests_allow_degr
 def test_a_cluster_without_a_quorum_is_refused_without_suggesting_allow_degraded(
     engine, allow_degraded
 ):
-    """One of the three voters is already hung when B3 stops responding."""
+    """One of the three voters is already hung when BLUE_3 stops responding."""
     world = make_degraded_cluster(engine, "hung")
     world.request["allowDegraded"] = allow_degraded
-    world.silence(B3)
-    world.hub.after(200, lambda: world.silence(B3, up=True))
+    world.make_unresponsive(BLUE_3)
+    world.after_seconds(200, lambda: world.make_responsive(BLUE_3))
     world.run()
-    assert world.end[0] == "Failed"
-    assert not world.engine.all
+    assert world.final_state_and_error[0] == "Failed"
+    assert not world.deployments
     assert "degraded" not in world.cause
 
 
@@ -96,7 +125,7 @@ def test_crashed_voters_are_replaced_during_a_long_traffic_shift(engine, monkeyp
     monkeypatch.setattr(DegradedWorld, "survives_crash", lambda *_: True)
     world = make_degraded_cluster(engine, "crashing")
     run_with_invariants(world)
-    assert world.end == ("Deployed", "")
+    assert world.final_state_and_error == ("Deployed", "")
     assert len(world.service.ended) >= 8
 
 
@@ -104,7 +133,7 @@ def test_a_reconciliation_that_waits_for_an_old_task_does_not_block_the_fix(engi
     world = make_degraded_cluster(engine, "crashing")
     world.hung = {"10.1.0.1"}  # the replacement runs, but never joins
     run_with_invariants(world)
-    assert world.end == ("Deployed", "")
+    assert world.final_state_and_error == ("Deployed", "")
 
 
 @pytest.mark.parametrize("green_voters_at_alarm", [0, 1, 2])
@@ -124,10 +153,13 @@ def test_a_bad_version_rolls_back_promptly_to_the_degraded_cluster(
             world.service.touch()
 
     run_with_invariants(world, fire_on_green)
-    assert world.end == ("RolledBack", "AlarmRang")
+    assert world.final_state_and_error == ("RolledBack", "AlarmRang")
     assert "still degraded" in world.cause
-    assert world.first.data["outcome"]["cluster"]["evidence"]["healthy"] == [B1, B3]
-    assert world.first.stopped - world.began < 600
+    assert world.deploy_execution.data["outcome"]["cluster"]["evidence"]["healthy"] == [
+        BLUE_1,
+        BLUE_3,
+    ]
+    assert world.deploy_execution.stopped - world.began < 600
 
 
 def test_a_green_node_that_never_joins_rolls_the_deployment_back(engine):
@@ -138,7 +170,7 @@ def test_a_green_node_that_never_joins_rolls_the_deployment_back(engine):
             world.hung = {world.deployment.green.tasks[-1].address}
 
     run_with_invariants(world, hang_one)
-    assert world.end[0] == "RolledBack"
+    assert world.final_state_and_error[0] == "RolledBack"
 
 
 def test_the_handover_does_not_report_success_while_green_has_no_spare_voter(engine):
@@ -147,13 +179,13 @@ def test_the_handover_does_not_report_success_while_green_has_no_spare_voter(eng
     world = Stepped(engine)
     with world.patched():
         world.configure(termination_wait_minutes=0)
-        world.deploy(**FIX)
-        world.invoke_hook()
+        world.deploy_until_last_hook(**ALLOW_DEGRADED_REQUEST)
+        world.invoke_hook()  # starts the handover
         handover = world.run_handover(until="AnswerSucceeded")
         follower = next(
             node for node in world.cluster.voters() if node.raft_id != world.cluster.leader
         )
-        world.silence(follower.address)
+        world.make_unresponsive(follower.address)
         answer = world.call("AnswerSucceeded", handover.data)
     assert not answer["answered"]
     assert "raft.tolerance is 1" in answer["reason"]
@@ -169,10 +201,12 @@ def test_only_the_serving_target_groups_alarms_are_ignored(engine, serving, flap
     weights = {"blue": 0, "green": 0, serving: 100}
     world.service.lead(weights, weights)
     for seconds in (25, 75):  # the alarm is OK when the deployment is requested
-        world.hub.after(seconds, lambda: world.aws.alarms.add(f"{flapping}-hosts"))
-        world.hub.after(seconds + 40, world.aws.alarms.clear)
+        world.after_seconds(seconds, lambda: world.aws.alarms.add(f"{flapping}-hosts"))
+        world.after_seconds(seconds + 40, world.aws.alarms.clear)
     run_with_invariants(world)
-    assert world.end == (("Deployed", "") if flapping == serving else ("RolledBack", "AlarmRang"))
+    assert world.final_state_and_error == (
+        ("Deployed", "") if flapping == serving else ("RolledBack", "AlarmRang")
+    )
 
 
 def test_the_snapshot_and_the_migration_run_despite_an_old_alarm(engine):
@@ -189,16 +223,16 @@ def test_the_snapshot_and_the_migration_run_despite_an_old_alarm(engine):
     ):
         bucket.save.return_value = ("s3://bucket/one.db", 1)
         run_with_invariants(world)
-    assert world.end == ("Deployed", "")
-    source().snapshot.assert_called_once_with(B1, mock.ANY)
+    assert world.final_state_and_error == ("Deployed", "")
+    source().snapshot.assert_called_once_with(BLUE_1, mock.ANY)
     migrate.assert_called_once()
 
 
 def test_allow_degraded_applies_only_to_the_request_that_sets_it(engine):
     world = Stepped(engine)
     with world.patched():
-        world.silence(B2)
-        world.validate(**FIX)
+        world.make_unresponsive(BLUE_2)
+        world.validate_request(**ALLOW_DEGRADED_REQUEST)
         assert world.run_state("VerifyRaft")["decision"] == "proceed"
         del world.state["request"]["allowDegraded"]
         with pytest.raises(ClusterUnsafe):
@@ -209,8 +243,8 @@ def test_allow_degraded_applies_only_to_the_request_that_sets_it(engine):
 def test_a_hook_fails_without_a_quorum_even_with_allow_degraded(engine, hook):
     world = Stepped(engine)
     with world.patched():
-        world.deploy(hook, **FIX)
-        world.silence(B2, B3)
+        world.deploy(until_hook=hook, **ALLOW_DEGRADED_REQUEST)
+        world.make_unresponsive(BLUE_2, BLUE_3)
         assert world.invoke_hook().upper() == "FAILED"
 
 
@@ -219,30 +253,31 @@ def test_the_watchdog_finishes_the_rollback_of_an_aborted_execution(engine):
     world = make_degraded_cluster(engine)
 
     def abort(_):
-        if find_green_voters(world) and world.first.status == "RUNNING":
-            world.hub.after(0, lambda: world.machines.stop(world.first))
+        if find_green_voters(world) and world.deploy_execution.status == "RUNNING":
+            world.after_seconds(0, lambda: world.machines.stop(world.deploy_execution))
 
     run_with_invariants(world, abort)
     assert world.service.sets == [world.old]
-    assert world.watcher.rested - world.began < 600
+    seconds_until_idle = world.watcher.rested - world.began
+    assert seconds_until_idle < 600
 
 
 def test_a_poll_does_not_remove_a_lost_voter_once_the_handover_has_started(engine):
     world = Stepped(engine)
     with world.patched():
         world.configure(termination_wait_minutes=0)
-        world.deploy(**FIX)
-        world.invoke_hook()
-        world.lose(B2)
+        world.deploy_until_last_hook(**ALLOW_DEGRADED_REQUEST)
+        world.invoke_hook()  # starts the handover
+        world.lose(BLUE_2)
         world.run_state("PollDeployment")
-    assert B2 in world.voters
+    assert BLUE_2 in world.voters
 
 
 def test_a_rollback_caused_by_a_hung_old_node_suggests_allow_degraded(engine):
     world = Stepped(engine)
     with world.patched():
-        world.deploy("BeforeAllowTraffic")
-        world.silence(B2)
+        world.deploy(until_hook="BeforeAllowTraffic")
+        world.make_unresponsive(BLUE_2)
         world.run_state("PollDeployment")
         world.sleep(30)
         assert "--allow-degraded" in world.run_state("PollDeployment")["meaning"]["advice"]
@@ -255,29 +290,19 @@ def test_only_a_fix_with_allow_degraded_replaces_a_rollback_that_is_stuck_on_a_l
 ):
     """The old image can't be pulled any more, so the rollback never gets its third node back."""
     world = Scripted(engine=engine)
-    world.old, start_task = world.service.primary, world.service._runs
-
-    def start_unless_old(task):
-        if task.set is world.old:
-            world.service.end(task, "CannotPullContainerError")
-        else:
-            start_task(task)
-
-    world.service._runs = start_unless_old
-    with world._wired():
+    make_old_image_unpullable(world)
+    with world.checking_invariants():
         world.begin("bad", {"image": IMAGE})
-        world.hub.run(lambda: False, 30)
-        world.hub.run(lambda: len(find_green_voters(world)) >= green_votes, 900)
+        world.run_for(seconds=30)
+        world.run_until(lambda: len(find_green_voters(world)) >= green_votes, timeout=900)
         world.engine.stop(world.deployment)
-        world.lose(next(node.address for node in world.old.tasks if node.address in world.voters))
-        world.hub.run(lambda: False, 300)
+        lose_one_old_voter(world)
+        world.run_for(seconds=300)
         if allow_degraded:
-            world.watcher.fewest_voters = lambda: 2  # only two old tasks are left
+            relax_voter_invariant(world, minimum_voters=2)  # only two old tasks are left
         world.begin("fix", {"image": IMAGE, "whenBusy": "replace", "allowDegraded": allow_degraded})
-        world.hub.run(lambda: False, 900)
-        status = world.machines.all["deploy/fix"].status
-        world.hub.close()
-    assert world.watcher.wrong == {}
+        world.run_for(seconds=900)
+        status = world.execution("fix").status
     if allow_degraded:
         assert status == "SUCCEEDED"
         assert len(find_green_voters(world) & world.locked) == 3
@@ -289,13 +314,13 @@ def test_only_a_fix_with_allow_degraded_replaces_a_rollback_that_is_stuck_on_a_l
 def test_allow_degraded_does_not_interrupt_a_handover_back_to_blue(engine, state):
     world = Stepped(engine)
     with world.patched():
-        world.deploy()
-        world.admit(G1, votes=True)
-        world.lock(G1)
+        world.deploy_until_last_hook()
+        world.add_members(GREEN_1, votes=True)
+        world.lock(GREEN_1)
         world.deployment.status = "Stopped"  # without a rollback
         world.deployment.replaced = True  # how the simulated ECS reports that
         world.machines.start(HANDOVER, f"{DEPLOYMENT}-blue-1", "{}")
-        world.validate(**FIX)
+        world.validate_request(**ALLOW_DEGRADED_REQUEST)
         world.state["execution"]["id"] += "-fix"
         world.run_state("RegisterTaskDefinition")
         world.run_state("VerifyRaft")

@@ -1,7 +1,6 @@
 """Complete simulated deployments, for paths and results that the crash matrix doesn't check.
 
 A fault is written ``kind@start+duration``, in seconds. ``tests/crash/faults.py`` lists the kinds.
-``world.end`` is the execution's final state and its error.
 """
 
 from __future__ import annotations
@@ -23,16 +22,19 @@ from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
 from tests.crash.functions import FunctionError, handler
 from tests.crash.scripted import (
-    DENIED,
+    ACCESS_DENIED,
     DEPLOYMENT,
+    HAD_DEPLOYMENT,
+    HANDOVER_TO_GREEN,
     IMAGE,
     NO_FINAL_NOTIFICATION,
-    Dead,
+    FunctionCrash,
+    outage,
     run_deployment,
 )
 from tests.crash.source import SOURCE
 from tests.crash.world import FIRST
-from tests.sample import DEFINITION, DIGEST, REPOSITORY
+from tests.sample import DIGEST, REPOSITORY
 from tests.workflows.interpreter import through_json
 
 DEPLOYED, STOPPED = ("Deployed", ""), ("RolledBack", "StoppedByRequest")
@@ -68,10 +70,10 @@ def test_every_notification_names_the_deployment_and_the_last_names_the_serving_
     engine, faults, end, serving_revision, message_count
 ):
     world = run_deployment(faults, request={"image": IMAGE, "initiator": "ada"}, engine=engine)
-    assert world.end == end
+    assert world.final_state_and_error == end
     assert len(world.messages) == message_count
     assert all(DEPLOYMENT in text and " ada" in text for text in world.messages)
-    outcome = world.first.data["outcome"]
+    outcome = world.deploy_execution.data["outcome"]
     assert outcome["cluster"]["decision"] == "proceed"
     assert outcome["checks"][0]["name"] == "BeforeInstall"
     assert f"sample:{serving_revision}" in outcome["serving"]
@@ -99,36 +101,40 @@ def test_every_state_tolerates_unknown_fields_written_by_a_later_release(monkeyp
         )
 
     monkeypatch.setattr("tests.crash.scripted.handler", make_newer_handler)
-    assert run_deployment(faults).end == end
+    assert run_deployment(faults).final_state_and_error == end
 
 
 @pytest.mark.parametrize("execution_input", [[], "deploy", None, {"imgae": "v2"}, 7])
 def test_an_invalid_request_fails_without_creating_a_deployment(execution_input):
     world = run_deployment(request=execution_input)
-    assert world.end == ("Failed", "InvalidRequest")
-    assert world.engine.all == {}
-    assert world.first.data["outcome"]["touched"] is False
+    assert world.final_state_and_error == ("Failed", "InvalidRequest")
+    assert world.deployments == {}
+    assert world.deploy_execution.data["outcome"][HAD_DEPLOYMENT] is False
 
 
 def test_the_original_error_is_kept_if_notify_failed_also_fails():
-    """The original error is the misspelled key in the request."""
+    """The original error is the misspelled key in the request. ``FailedUnheard`` is the final state
+    for a failure that couldn't be notified."""
     before_function = fail_first_calls(sys.maxsize, MemoryError(), "NotifyFailed")
     world = run_deployment(
         before=before_function,
         request={"imgae": "v2"},
         expected_violations=(NO_FINAL_NOTIFICATION,),
     )
-    assert world.end == ("FailedUnheard", "InvalidRequest")
+    assert world.final_state_and_error == ("FailedUnheard", "InvalidRequest")
     assert "imgae" in world.cause
 
 
 def start_other_deployment(world):
-    world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
+    world.deploy_with_another_tool()
 
 
 def lose_creation_race(world):
-    limit = refusal("DeploymentLimitExceededException")
-    world.answer("codedeploy.create_deployment", lambda **_: start_other_deployment(world) or limit)
+    def refuse(**_):
+        start_other_deployment(world)
+        return refusal("DeploymentLimitExceededException")
+
+    world.answer("codedeploy.create_deployment", refuse)
 
 
 @pytest.mark.parametrize(
@@ -148,9 +154,9 @@ def test_a_request_skips_or_fails_without_disturbing_a_deployment_that_starts_fi
     state, action, when_busy, end
 ):
     world = run_deployment(before=before_first_call(state, action), request={"whenBusy": when_busy})
-    assert world.end == end
+    assert world.final_state_and_error == end
     assert len(world.messages) == (1 if when_busy == "fail" else 0)
-    assert [deployment.status for deployment in world.engine.all.values()] == ["Succeeded"]
+    assert [deployment.status for deployment in world.deployments.values()] == ["Succeeded"]
 
 
 @pytest.mark.parametrize(
@@ -182,16 +188,17 @@ def test_a_request_skips_or_fails_without_disturbing_a_deployment_that_starts_fi
 )
 def test_each_kind_of_failure_ends_the_execution_with_its_own_error(faults, settings, end):
     """A fault is written ``kind@start+duration``, in seconds."""
-    assert run_deployment(faults, **settings).end == end
+    assert run_deployment(faults, **settings).final_state_and_error == end
 
 
 def test_a_poll_that_may_not_read_the_alarms_rolls_the_deployment_back():
     world = run_deployment(
         before=before_first_call(
-            "PollDeployment", lambda world: world.answer("cloudwatch.describe_alarms", DENIED)
+            "PollDeployment",
+            lambda world: world.answer("cloudwatch.describe_alarms", ACCESS_DENIED),
         ),
     )
-    assert world.end == ("RolledBack", "ClientError")
+    assert world.final_state_and_error == ("RolledBack", "ClientError")
     assert "AccessDenied" in world.cause
 
 
@@ -204,8 +211,8 @@ def test_a_deployment_succeeds_even_if_its_notifications_cannot_be_sent():
         ),
         expected_violations=(NO_FINAL_NOTIFICATION,),
     )
-    assert world.end == DEPLOYED
-    assert world.first.data["unheard"]["Error"] == "ClientError"
+    assert world.final_state_and_error == DEPLOYED
+    assert world.deploy_execution.data["unheard"]["Error"] == "ClientError"
 
 
 UNSETTLED, OUTAGE = ClusterUnsettled("an election runs"), Transient("no reply")
@@ -263,7 +270,7 @@ VPC_FUNCTIONS = [
     ],
 )
 def test_each_state_retries_temporary_errors_up_to_its_own_limit(faults, before_function, end):
-    assert run_deployment(faults, before_function).end == end
+    assert run_deployment(faults, before_function).final_state_and_error == end
 
 
 def keep_green_unhealthy(world):
@@ -276,7 +283,7 @@ def test_a_voter_that_stays_unresponsive_rolls_the_deployment_back():
     world = run_deployment(
         "freeze@20+70#2", before_first_call("BeforeInstall", keep_green_unhealthy)
     )
-    assert world.end == ("RolledBack", "ClusterInDanger")
+    assert world.final_state_and_error == ("RolledBack", "ClusterInDanger")
 
 
 @pytest.mark.parametrize(
@@ -288,12 +295,12 @@ def test_failed_polls_count_towards_the_deadline(failure):
     def before_function(world, function, invocation):
         keep_green_unhealthy(world)
         if function == "PollDeployment" and failure == "dead" and invocation % 4:
-            raise Dead("exit status 137")
+            raise FunctionCrash("exit status 137")
 
-    faults = "outage:codedeploy@60+900" if failure == "unanswered" else ""
+    faults = outage("codedeploy", at_second=60, duration=900) if failure == "unanswered" else ""
     world = run_deployment(faults, before_function, deadline_minutes=10)
-    assert world.end == ("RolledBack", "DeadlinePassed")
-    assert world.first.states.count("PollDeployment") == 20
+    assert world.final_state_and_error == ("RolledBack", "DeadlinePassed")
+    assert world.deploy_execution.states.count("PollDeployment") == 20
     assert ("AWS" in world.cause) is (failure == "unanswered")
 
 
@@ -309,32 +316,39 @@ def test_failed_polls_count_towards_the_deadline(failure):
 def test_the_deployment_and_its_rollback_each_have_their_own_limit_on_crashed_polls(
     rollback_crashes, end, cause
 ):
-    """``PollDeployment`` always crashes, which starts a rollback after ``MAX_FAILED_POLLS`` polls."""
+    """``PollDeployment`` always crashes, which starts a rollback after ``MAX_FAILED_POLLS``
+    polls."""
 
     def before_function(world, function, invocation):
         keep_green_unhealthy(world)
         if function == "PollDeployment" or (
             function == "PollRollback" and invocation <= rollback_crashes
         ):
-            raise Dead(function)
+            raise FunctionCrash(function)
 
     world = run_deployment(before=before_function, poll_seconds=10)
-    assert world.end == (end, "Runtime.ExitError")
+    assert world.final_state_and_error == (end, "Runtime.ExitError")
     assert cause in world.cause
-    polls = [world.first.states.count(state) for state in ("PollDeployment", "PollRollback")]
+    polls = [
+        world.deploy_execution.states.count(state) for state in ("PollDeployment", "PollRollback")
+    ]
     assert polls == [MAX_FAILED_POLLS, min(rollback_crashes + 1, MAX_FAILED_POLLS)]
 
 
 def test_a_commit_is_built_and_its_image_deployed():
     world = run_deployment(request={"source": SOURCE})
-    assert world.end == DEPLOYED
-    assert world.first.states.count("PollBuild") > 1
-    built = world.first.data["build"]["image"]
-    assert (
-        world.aws.source.revisions[world.service.primary.revision]
-        == built
-        != f"{REPOSITORY}@{DIGEST}"
-    )
+    assert world.final_state_and_error == DEPLOYED
+    assert world.deploy_execution.states.count("PollBuild") > 1
+    built = world.deploy_execution.data["build"]["image"]
+    old_image = f"{REPOSITORY}@{DIGEST}"
+    assert world.serving_image == built
+    assert built != old_image
+
+
+def override_build(world, fields):
+    """Make CodeBuild report these fields for every build."""
+    describe = world.aws.source._told
+    vars(world.aws.source)["_told"] = lambda id: describe(id) | fields
 
 
 FAILED_PHASE = {"phaseType": "BUILD", "phaseStatus": "FAILED", "contexts": [{"message": "exit 2"}]}
@@ -356,18 +370,14 @@ LOG = {"streamName": "1", "deepLink": "https://log"}
     ],
 )
 def test_a_build_that_fails_hangs_or_has_another_commit_is_not_deployed(build, expected_texts):
-    def override_build(world):
-        describe = world.aws.source._told
-        vars(world.aws.source)["_told"] = lambda id: describe(id) | build
-
     violations = ("build",) if "phases" in build else ()  # the simulated build is still running
     world = run_deployment(
-        before=before_first_call("PollBuild", override_build),
+        before=before_first_call("PollBuild", lambda world: override_build(world, build)),
         request={"source": SOURCE},
         expected_violations=violations,
     )
-    assert world.end == ("Failed", "BuildFailed")
-    assert world.engine.all == {}
+    assert world.final_state_and_error == ("Failed", "BuildFailed")
+    assert world.deployments == {}
     assert all(part in world.cause for part in expected_texts)
 
 
@@ -379,7 +389,7 @@ def test_the_first_notification_has_the_location_of_the_snapshot():
         ),
         snapshots="kept",
     )
-    assert world.end == DEPLOYED
+    assert world.final_state_and_error == DEPLOYED
     assert "s3://kept/2027-01-15/one.db" in world.messages[0]
 
 
@@ -401,11 +411,11 @@ def test_a_failed_snapshot_blocks_both_deploy_and_rollback_but_rollback_offers_t
         return deploy_with_failing_snapshot(rollback_request(options, service, None))
 
     world = deploy_with_failing_snapshot({})
-    assert world.end == ("Failed", error.__name__)
-    assert world.engine.all == {}
+    assert world.final_state_and_error == ("Failed", error.__name__)
+    assert world.deployments == {}
     assert "--no-snapshot" not in world.cause
     assert "--no-snapshot" in roll_back().cause
-    assert roll_back("--no-snapshot").end == DEPLOYED
+    assert roll_back("--no-snapshot").final_state_and_error == DEPLOYED
 
 
 def collect_final_states(world):
@@ -427,7 +437,7 @@ def test_a_replace_request_rolls_back_the_active_deployment_unless_it_is_too_lat
     world = run_deployment(f"replace@{arrival_seconds}")
     assert collect_final_states(world) == {FIRST: first_result, "replace": "Deployed"}
     if first_result == "RolledBack":
-        assert world.end[1] == "StoppedForAnother"
+        assert world.final_state_and_error[1] == "StoppedForAnother"
         assert DEPLOYMENT in world.messages[-1]
 
 
@@ -448,13 +458,13 @@ def test_a_successful_deployment_is_not_undone_if_its_last_poll_fails_as_the_nex
     delay_seconds,
 ):
     def before_function(world, function, invocation):
-        is_first_polling = function == "PollDeployment" and world.first.state == function
+        is_first_polling = function == "PollDeployment" and world.deploy_execution.state == function
         if (
             is_first_polling
             and world.deployment.status == "Succeeded"
-            and world.first.status == "RUNNING"
+            and world.deploy_execution.status == "RUNNING"
         ):
-            world.hub.after(delay_seconds, lambda: world.begin("two", {}))
+            world.after_seconds(delay_seconds, lambda: world.begin("two", {}))
             raise ValueError("nobody answered")
 
     assert collect_final_states(run_deployment(before=before_function)) == {
@@ -464,18 +474,20 @@ def test_a_successful_deployment_is_not_undone_if_its_last_poll_fails_as_the_nex
 
 
 @pytest.mark.parametrize("state", ["Observe", "Plan", "Act", "AnswerSucceeded"])
-@pytest.mark.parametrize("error", [OUTAGE, Dead("exit status 137")], ids=["outage", "dead"])
+@pytest.mark.parametrize(
+    "error", [OUTAGE, FunctionCrash("exit status 137")], ids=["outage", "dead"]
+)
 def test_a_handover_succeeds_after_one_of_its_states_fails_twenty_times(state, error):
     world = run_deployment(before=fail_first_calls(20, error, state))
-    assert world.end == DEPLOYED
-    assert world.handovers["green"].state == "HandedOver"
+    assert world.final_state_and_error == DEPLOYED
+    assert world.handovers[HANDOVER_TO_GREEN].state == "HandedOver"
 
 
 def test_after_act_crashes_the_handover_observes_the_cluster_before_acting_again():
     """The membership change may have been applied before the crash."""
     states = (
-        run_deployment(before=fail_first_calls(1, Dead("exit status 137"), "Act"))
-        .handovers["green"]
+        run_deployment(before=fail_first_calls(1, FunctionCrash("exit status 137"), "Act"))
+        .handovers[HANDOVER_TO_GREEN]
         .states
     )
     assert states[states.index("Act") :][:4] == ["Act", "Settle", "Observe", "Plan"]
@@ -483,15 +495,15 @@ def test_after_act_crashes_the_handover_observes_the_cluster_before_acting_again
 
 def test_a_handover_whose_function_is_broken_fails_the_hook_with_that_error():
     world = run_deployment(before=fail_first_calls(1, ValueError("broken"), "Plan"))
-    ended = world.handovers["green"].ended
+    ended = world.handovers[HANDOVER_TO_GREEN].ended
     assert ended.at == "NotHandedOver"
     assert ended.error == "ValueError"
-    assert world.end == ("RolledBack", "CheckFailed")
+    assert world.final_state_and_error == ("RolledBack", "CheckFailed")
     assert "broken" in world.cause
 
 
 def test_a_deployment_rolls_back_if_its_handover_cannot_report_to_codedeploy():
     """The handover ends as ``Unanswered``, and the watchdog fails the hook instead."""
-    world = run_deployment(before=fail_first_calls(1, DENIED, "AnswerSucceeded", "Conclude"))
-    assert world.handovers["green"].state == "Unanswered"
-    assert world.end[0] == "RolledBack"
+    world = run_deployment(before=fail_first_calls(1, ACCESS_DENIED, "AnswerSucceeded", "Conclude"))
+    assert world.handovers[HANDOVER_TO_GREEN].state == "Unanswered"
+    assert world.final_state_and_error[0] == "RolledBack"

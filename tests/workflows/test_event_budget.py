@@ -71,7 +71,7 @@ def _find_reachable(start: str) -> set[str]:
 
 
 def count_longest_history(
-    interval: int, room_seconds: int, build_seconds: int, deadline: int
+    interval: int, preemption_seconds: int, build_seconds: int, deadline: int
 ) -> int:
     """Count the events of an execution that enters every state, and loops as long as it can."""
     rounds = {
@@ -79,7 +79,7 @@ def count_longest_history(
         "WaitForCommandStep": sum(
             math.ceil((seconds + ECS_DELAY_SECONDS) / interval) for seconds in COMMAND_TIMEOUTS
         ),
-        "WaitForRoom": math.ceil(room_seconds / interval),
+        "WaitForRoom": math.ceil(preemption_seconds / interval),
         "WaitForBuild": math.ceil(build_seconds / interval),
         "WaitForDeployment": math.ceil(deadline / interval) + MAX_EARLY_POLLS,
         "WaitForRollback": math.ceil(deadline / interval) + MAX_EARLY_POLLS + ATTEMPTS,
@@ -98,10 +98,10 @@ def count_longest_history(
 
 
 def choose_interval(
-    configured_interval: int, room_seconds: int, build_seconds: int, deadline: int
+    configured_interval: int, preemption_seconds: int, build_seconds: int, deadline: int
 ) -> int:
     rollout = (deadline, EVENTS_PER_POLL)
-    before = [(seconds, EVENTS_PER_RETRIED_POLL) for seconds in (room_seconds, build_seconds)]
+    before = [(seconds, EVENTS_PER_RETRIED_POLL) for seconds in (preemption_seconds, build_seconds)]
     before += list_pre_deploy_loops(COMMAND_TIMEOUTS)
     return pace(configured_interval, (*before, rollout, rollout))
 
@@ -146,17 +146,21 @@ def test_each_loop_adds_as_many_history_events_as_the_budget_assumes() -> None:
     configured_interval=5,
     deadline=208 * 60,
     build_seconds=BUILD_DEADLINE_SECONDS,
-    room_seconds=PREEMPTION_TIMEOUT_SECONDS,
+    preemption_seconds=PREEMPTION_TIMEOUT_SECONDS,
 )
 def test_the_worst_build_rollout_and_rollback_fit_into_one_history(
-    configured_interval: int, deadline: int, build_seconds: int, room_seconds: int
+    configured_interval: int, deadline: int, build_seconds: int, preemption_seconds: int
 ) -> None:
-    interval = choose_interval(configured_interval, room_seconds, build_seconds, deadline)
+    interval = choose_interval(configured_interval, preemption_seconds, build_seconds, deadline)
     assert interval >= configured_interval
-    assert count_longest_history(interval, room_seconds, build_seconds, deadline) <= MOST_EVENTS
+    assert (
+        count_longest_history(interval, preemption_seconds, build_seconds, deadline) <= MOST_EVENTS
+    )
     if interval > configured_interval:  # polling 10% faster would come close to the limit
         assert (
-            count_longest_history(math.floor(interval * 0.9), room_seconds, build_seconds, deadline)
+            count_longest_history(
+                math.floor(interval * 0.9), preemption_seconds, build_seconds, deadline
+            )
             > 0.9 * MOST_EVENTS
         )
 

@@ -15,14 +15,18 @@ IGNORING_REQUEST = {"image": IMAGE, "ignoreFiringAlarms": True}
 
 
 def fire_alarm_at(state):
-    return lambda world, function, _: function == state and world.aws.alarms.add(ALARM)
+    def fire_alarm(world, function, _):
+        if function == state:
+            world.aws.alarms.add(ALARM)
+
+    return fire_alarm
 
 
 @ENGINES
 @pytest.mark.extended
 def test_an_already_firing_alarm_rolls_back_and_suggests_ignore_firing_alarms(engine):
     world = run_deployment(before=fire_alarm_at("ValidateRequest"), engine=engine)
-    assert world.end == ("RolledBack", "AlarmRang")
+    assert world.final_state_and_error == ("RolledBack", "AlarmRang")
     assert "ignoreFiringAlarms" in world.cause
 
 
@@ -32,10 +36,10 @@ def test_ignore_firing_alarms_deploys_and_reports_the_ignored_alarm(engine):
     world = run_deployment(
         before=fire_alarm_at("ValidateRequest"), request=IGNORING_REQUEST, engine=engine
     )
-    assert world.end == ("Deployed", "")
+    assert world.final_state_and_error == ("Deployed", "")
     assert world.voters == {*GREEN}
     assert f"ignored: {ALARM}" in world.messages[-1]
-    rollout = world.first.data["observation"]["rollout"]
+    rollout = world.deploy_execution.data["observation"]["rollout"]
     assert not rollout["ignoresAlarms"], "custom checks must still run"
 
 
@@ -44,7 +48,7 @@ def test_ignore_firing_alarms_deploys_and_reports_the_ignored_alarm(engine):
 @pytest.mark.parametrize("state", ["CreateDeployment", "AfterInstall"])
 def test_ignore_firing_alarms_does_not_ignore_an_alarm_that_fires_later(engine, state):
     world = run_deployment(before=fire_alarm_at(state), request=IGNORING_REQUEST, engine=engine)
-    assert world.end == ("RolledBack", "AlarmRang")
+    assert world.final_state_and_error == ("RolledBack", "AlarmRang")
     assert world.voters == {*BLUE}
 
 

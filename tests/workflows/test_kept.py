@@ -10,14 +10,15 @@ from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from tasks.wiring import wiring
 from tests.crash.scripted import (
-    B1,
-    B2,
-    B3,
     BLUE,
-    G1,
-    G2,
+    BLUE_1,
+    BLUE_2,
+    BLUE_3,
     GREEN,
+    GREEN_1,
+    GREEN_2,
     NO_FINAL_NOTIFICATION,
+    outage,
     run_deployment,
 )
 from tests.sample import SETTINGS
@@ -31,8 +32,8 @@ def break_functions_mid_handover(seconds):
 
     def before(world, function, invocation):
         if not since and len(world.voters & {*GREEN}) == 2:
-            since.append(world.hub.now)
-        if since and function != "Keep" and world.hub.now <= since[0] + seconds:
+            since.append(world.now)
+        if since and function != "Keep" and world.now <= since[0] + seconds:
             raise ValueError("nothing works")
 
     return before
@@ -43,14 +44,14 @@ def test_the_reconciler_returns_the_votes_to_blue_after_every_execution_has_fail
         before=break_functions_mid_handover(seconds=600),
         expected_violations=(NO_FINAL_NOTIFICATION,),
     )
-    assert world.first.state == "FailedUnheard"
+    assert world.deploy_execution.state == "FailedUnheard"
     assert world.deployment.over is True
     assert world.voters == world.locked == {*BLUE}
 
 
 @pytest.mark.parametrize(
     "faults",
-    ["", f"outage:codedeploy@600+{LOCK_SECONDS + 3600}"],
+    ["", outage("codedeploy", at_second=600, duration=LOCK_SECONDS + 3600)],
     ids=["CodeDeploy is up", "CodeDeploy is down for longer than a lock lasts"],
 )
 def test_the_reconciler_keeps_green_voters_locked_and_reports_them_if_no_handover_can_run(faults):
@@ -61,8 +62,8 @@ def test_the_reconciler_keeps_green_voters_locked_and_reports_them_if_no_handove
         break_functions_mid_handover(seconds=math.inf),
         expected_violations=(NO_FINAL_NOTIFICATION, "astray"),
     )
-    assert {G1, G2} <= world.voters & world.locked
-    assert any(G1 in message for message in world.messages)
+    assert {GREEN_1, GREEN_2} <= world.voters & world.locked
+    assert any(GREEN_1 in message for message in world.messages)
 
 
 class ResizableService:
@@ -101,17 +102,17 @@ class ResizableService:
 @pytest.mark.parametrize(
     ("handover_works", "voters", "notifications"),
     [
-        pytest.param(True, {B2, B3, G1}, 0, id="B1 is replaced"),
+        pytest.param(True, {BLUE_2, BLUE_3, GREEN_1}, 0, id="BLUE_1 is replaced"),
         pytest.param(False, {*BLUE}, 1, id="every handover is aborted"),
     ],
 )
 def test_the_reconciler_finishes_a_node_replacement_whose_cli_command_has_died(
     world, handover_works, voters, notifications
 ):
-    """It restores the desired count and auto scaling, and notifies the operator if B1 stays."""
+    """It restores the desired count and auto scaling, and notifies the operator if BLUE_1 stays."""
     ecs, suspended = ResizableService(world), set(world.aws.suspended)
     world.lock(*BLUE, minutes=LOCK_SECONDS // 60)
-    wiring().replacer.begin(Replacement(f"arn:{B1}", 3, world.hub.now))
+    wiring().replacer.begin(Replacement(f"arn:{BLUE_1}", 3, world.now))
     assert ecs.desired_counts == [4]
     assert len(world.aws.suspended) == 3
     reported = []

@@ -18,7 +18,7 @@ from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.samples import ETCD, ROOT
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM
-from tests.crash.scripted import DENIED, DOWN, IMAGE, Dead, run_deployment
+from tests.crash.scripted import ACCESS_DENIED, IMAGE, SERVER_ERROR, FunctionCrash, run_deployment
 from tests.pages.blocks import blocks
 from tests.tasks.stubs import payload
 
@@ -37,7 +37,10 @@ def deploy_with_steps(*responses, prepare=lambda world: None, **options):
     def before(world, function, invocation):
         def invoke(FunctionName, Payload):
             calls.append(FunctionName)
-            world.step_event, world.deployments_at_step = json.loads(Payload), len(world.engine.all)
+            world.step_event, world.deployments_at_step = (
+                json.loads(Payload),
+                len(world.deployments),
+            )
             response = next(remaining, OK)
             return payload(response(world) if callable(response) else response)
 
@@ -62,7 +65,7 @@ def time_out(world):
 )
 def test_each_step_runs_once_before_the_deployment_exists(engine, execution_input):
     world, calls = deploy_with_steps(engine=engine, request=execution_input)
-    assert world.end == ("Deployed", "")
+    assert world.final_state_and_error == ("Deployed", "")
     assert calls == ["migrate", "seed"]
     assert world.deployments_at_step == 0
     assert OK["reason"] in world.messages[-1]
@@ -74,16 +77,16 @@ def test_each_step_runs_once_before_the_deployment_exists(engine, execution_inpu
         ({"ok": False, "reason": "column exists"}, "failed: column exists"),
         ({"errorType": "KeyError", "errorMessage": "host"}, "KeyError"),
         (None, 'has no boolean "ok"'),
-        (DOWN, "InternalError"),
-        (DENIED, "AccessDenied"),
+        (SERVER_ERROR, "InternalError"),
+        (ACCESS_DENIED, "AccessDenied"),
         (time_out, "timed out after 30 s"),
     ],
 )
 def test_a_failed_step_is_not_retried_and_nothing_is_deployed(response, cause):
     world, calls = deploy_with_steps(response)
-    assert world.end == ("Failed", "PreDeployFailed")
+    assert world.final_state_and_error == ("Failed", "PreDeployFailed")
     assert calls == ["migrate"]
-    assert world.engine.all == {}
+    assert world.deployments == {}
     assert cause in world.cause
     assert "Nothing was deployed, but changes made by pre-deploy steps" in world.cause
 
@@ -100,7 +103,7 @@ def test_a_call_that_lambda_rejected_is_retried_until_the_timeout(error):
     _, calls = deploy_with_steps(error, OK, {"ok": False})
     assert calls == ["migrate", "migrate", "seed"]
     world, calls = deploy_with_steps(*[error] * 100)
-    assert world.end == ("Failed", "PreDeployFailed")
+    assert world.final_state_and_error == ("Failed", "PreDeployFailed")
     assert {*calls} == {"migrate"}
 
 
@@ -109,18 +112,18 @@ def test_run_pre_deploy_is_not_retried_after_a_crash():
     crashes = []
 
     def crash(world):
-        crashes.append(world.hub.now)
-        raise Dead
+        crashes.append(world.now)
+        raise FunctionCrash
 
     world, _ = deploy_with_steps(prepare=crash)
-    assert world.end == ("Failed", Dead.asl)
+    assert world.final_state_and_error == ("Failed", FunctionCrash.asl)
     assert len(crashes) == 1
-    assert world.engine.all == {}
+    assert world.deployments == {}
 
 
 def test_no_step_runs_if_an_alarm_would_roll_the_deployment_back():
     world, calls = deploy_with_steps(prepare=lambda world: world.aws.alarms.add(ALARM))
-    assert world.end == ("Failed", "DeploymentRefused")
+    assert world.final_state_and_error == ("Failed", "DeploymentRefused")
     assert calls == []
     assert "--ignore-firing-alarms" in world.cause
     assert "Nothing was touched" in world.cause
@@ -129,11 +132,13 @@ def test_no_step_runs_if_an_alarm_would_roll_the_deployment_back():
 @pytest.mark.extended
 def test_no_step_runs_during_another_deployment():
     def deploy_by_hand(world):
-        world.engine.create("by hand", world.first.data["revision"]["from"], ignores_alarms=False)
+        world.engine.create(
+            "by hand", world.deploy_execution.data["revision"]["from"], ignores_alarms=False
+        )
         world.hub.sleep(10)
 
     world, calls = deploy_with_steps(prepare=deploy_by_hand)
-    assert world.end == ("Failed", "DeploymentActive")
+    assert world.final_state_and_error == ("Failed", "DeploymentActive")
     assert calls == []
 
 
@@ -142,7 +147,7 @@ def test_no_step_runs_during_another_deployment():
 def test_a_rollback_skips_the_steps(key):
     """Either key makes a request for an existing revision a rollback."""
     world, calls = deploy_with_steps(request={"taskDefinition": "sample:11", key: True})
-    assert world.end == ("Deployed", "")
+    assert world.final_state_and_error == ("Deployed", "")
     assert calls == []
 
 
@@ -155,7 +160,7 @@ def test_the_rollback_command_skips_the_steps():
     options = parser("rollback").parse_args(["rollback", "--to", "sample:11"])
     request = {key: value for key, value in _request(options, service, None).items() if value}
     world, calls = deploy_with_steps(request=request)
-    assert world.end == ("Deployed", "")
+    assert world.final_state_and_error == ("Deployed", "")
     assert calls == []
 
 
@@ -205,7 +210,7 @@ def test_a_local_rehearsal_skips_command_steps_unless_run_pre_deploy_is_set(tmp_
     file = tmp_path / "quorumshift.toml"
     step = '\n[[checks]]\nname = "migrate"\nwhen = "pre-deploy"\ncommand = ["/app"]\n'
     file.write_text(ETCD.configuration.read_text() + step)
-    options = Options(3, 20, 50, 60, None, file)
+    options = Options(nodes=3, rate=20, writes=50, speed=60, fault=None, configuration=file)
     assert options.overrides["checks"] == []
     assert "--run-pre-deploy" in options.left_out
     assert len(replace(options, run_pre_deploy=True).overrides["checks"]) == 1
