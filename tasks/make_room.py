@@ -13,9 +13,9 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Stop the deployment that this one replaces, and return whether it has ended for ``$.room``.
+    """Stop the deployment that this one replaces, and return whether it has ended.
 
-    Raises ``DeploymentActive`` and ``RollbackFailed``.
+    The result is stored in ``$.room``. Raises ``DeploymentActive`` and ``RollbackFailed``.
     """
     app = wiring()
     state = DeployState.read(event)

@@ -55,8 +55,8 @@ def run_hook(
 ) -> dict[str, Any]:
     """Run ``check``, log the evidence, and send the result to the engine.
 
-    Without a result the deployment would wait for an hour, so any error fails the hook. The
-    exception is AWS not responding, which says nothing about green: the check is retried within the
+    Without a result the deployment would wait for an hour, so an error fails the hook. However, if
+    AWS doesn't respond, that says nothing about green. In that case the check is retried within the
     retry budget, and then this raises ``Transient``. Lambda invokes the hook again, and finally the
     watchdog fails it.
 

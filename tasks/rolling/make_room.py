@@ -13,10 +13,9 @@ from tasks.wiring import answers_ping
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """Ask the deployment in progress to roll back, and return whether this one may start for
-    ``$.room``.
+    """Ask the deployment in progress to roll back, and return whether this one may start.
 
-    Raises ``DeploymentActive``.
+    The result is stored in ``$.room``. Raises ``DeploymentActive``.
     """
     state = DeployState.read(event)
     return dict(to_json(make_room(deployments(state), state)))
