@@ -194,7 +194,7 @@ class Scripted(World):
         return {one.name.removeprefix(f"{DEPLOYMENT}-"): one for one in found}
 
     @property
-    def final_state_and_error(self) -> tuple[str, str]:
+    def end(self) -> tuple[str, str]:
         """The last state of the first execution, and its error."""
         assert self.first.ended is not None
         return self.first.ended.at, self.first.ended.error

@@ -195,5 +195,5 @@ def test_with_ecs_checks_run_once_per_traffic_step_and_a_failure_rolls_back(resp
         engine="ecs",
         checks=(FUNCTION_CHECK,),
     )
-    assert world.final_state_and_error == end
+    assert world.end == end
     assert checked_percents == [0, 10, 50]

@@ -86,7 +86,7 @@ def test_deploying_to_a_degraded_cluster_ends_with_every_voter_green_and_locked(
 ):
     world = make_degraded_cluster(engine, condition, size)
     run_with_invariants(world)
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
     assert len(find_green_voters(world) & world.locked) == size
 
 
@@ -97,7 +97,7 @@ def test_a_normal_deployment_to_a_degraded_cluster_fails_and_suggests_allow_degr
     world = make_degraded_cluster(engine, condition)
     world.request = {"image": IMAGE}
     run_with_invariants(world)
-    assert world.final_state_and_error == ("Failed", "ClusterUnsafe")
+    assert world.end == ("Failed", "ClusterUnsafe")
     assert "--allow-degraded" in world.cause
 
 
@@ -111,7 +111,7 @@ def test_a_cluster_without_a_quorum_is_refused_without_suggesting_allow_degraded
     world.make_unresponsive(BLUE_3)
     world.after_seconds(200, lambda: world.make_responsive(BLUE_3))
     world.run()
-    assert world.final_state_and_error[0] == "Failed"
+    assert world.end[0] == "Failed"
     assert not world.deployments
     assert "degraded" not in world.cause
 
@@ -125,7 +125,7 @@ def test_crashed_voters_are_replaced_during_a_long_traffic_shift(engine, monkeyp
     monkeypatch.setattr(DegradedWorld, "survives_crash", lambda *_: True)
     world = make_degraded_cluster(engine, "crashing")
     run_with_invariants(world)
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
     assert len(world.service.ended) >= 8
 
 
@@ -133,7 +133,7 @@ def test_a_reconciliation_that_waits_for_an_old_task_does_not_block_the_fix(engi
     world = make_degraded_cluster(engine, "crashing")
     world.hung = {"10.1.0.1"}  # the replacement runs, but never joins
     run_with_invariants(world)
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
 
 
 @pytest.mark.parametrize("green_voters_at_alarm", [0, 1, 2])
@@ -153,7 +153,7 @@ def test_a_bad_version_rolls_back_promptly_to_the_degraded_cluster(
             world.service.touch()
 
     run_with_invariants(world, fire_on_green)
-    assert world.final_state_and_error == ("RolledBack", "AlarmRang")
+    assert world.end == ("RolledBack", "AlarmRang")
     assert "still degraded" in world.cause
     assert world.deploy_execution.data["outcome"]["cluster"]["evidence"]["healthy"] == [
         BLUE_1,
@@ -170,7 +170,7 @@ def test_a_green_node_that_never_joins_rolls_the_deployment_back(engine):
             world.hung = {world.deployment.green.tasks[-1].address}
 
     run_with_invariants(world, hang_one)
-    assert world.final_state_and_error[0] == "RolledBack"
+    assert world.end[0] == "RolledBack"
 
 
 def test_the_handover_does_not_report_success_while_green_has_no_spare_voter(engine):
@@ -204,9 +204,7 @@ def test_only_the_serving_target_groups_alarms_are_ignored(engine, serving, flap
         world.after_seconds(seconds, lambda: world.aws.alarms.add(f"{flapping}-hosts"))
         world.after_seconds(seconds + 40, world.aws.alarms.clear)
     run_with_invariants(world)
-    assert world.final_state_and_error == (
-        ("Deployed", "") if flapping == serving else ("RolledBack", "AlarmRang")
-    )
+    assert world.end == (("Deployed", "") if flapping == serving else ("RolledBack", "AlarmRang"))
 
 
 def test_the_snapshot_and_the_migration_run_despite_an_old_alarm(engine):
@@ -223,7 +221,7 @@ def test_the_snapshot_and_the_migration_run_despite_an_old_alarm(engine):
     ):
         bucket.save.return_value = ("s3://bucket/one.db", 1)
         run_with_invariants(world)
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
     source().snapshot.assert_called_once_with(BLUE_1, mock.ANY)
     migrate.assert_called_once()
 

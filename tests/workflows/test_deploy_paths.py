@@ -70,7 +70,7 @@ def test_every_notification_names_the_deployment_and_the_last_names_the_serving_
     engine, faults, end, serving_revision, message_count
 ):
     world = run_deployment(faults, request={"image": IMAGE, "initiator": "ada"}, engine=engine)
-    assert world.final_state_and_error == end
+    assert world.end == end
     assert len(world.messages) == message_count
     assert all(DEPLOYMENT in text and " ada" in text for text in world.messages)
     outcome = world.deploy_execution.data["outcome"]
@@ -101,13 +101,13 @@ def test_every_state_tolerates_unknown_fields_written_by_a_later_release(monkeyp
         )
 
     monkeypatch.setattr("tests.crash.scripted.handler", make_newer_handler)
-    assert run_deployment(faults).final_state_and_error == end
+    assert run_deployment(faults).end == end
 
 
 @pytest.mark.parametrize("execution_input", [[], "deploy", None, {"imgae": "v2"}, 7])
 def test_an_invalid_request_fails_without_creating_a_deployment(execution_input):
     world = run_deployment(request=execution_input)
-    assert world.final_state_and_error == ("Failed", "InvalidRequest")
+    assert world.end == ("Failed", "InvalidRequest")
     assert world.deployments == {}
     assert world.deploy_execution.data["outcome"][HAD_DEPLOYMENT] is False
 
@@ -121,7 +121,7 @@ def test_the_original_error_is_kept_if_notify_failed_also_fails():
         request={"imgae": "v2"},
         expected_violations=(NO_FINAL_NOTIFICATION,),
     )
-    assert world.final_state_and_error == ("FailedUnheard", "InvalidRequest")
+    assert world.end == ("FailedUnheard", "InvalidRequest")
     assert "imgae" in world.cause
 
 
@@ -154,7 +154,7 @@ def test_a_request_skips_or_fails_without_disturbing_a_deployment_that_starts_fi
     state, action, when_busy, end
 ):
     world = run_deployment(before=before_first_call(state, action), request={"whenBusy": when_busy})
-    assert world.final_state_and_error == end
+    assert world.end == end
     assert len(world.messages) == (1 if when_busy == "fail" else 0)
     assert [deployment.status for deployment in world.deployments.values()] == ["Succeeded"]
 
@@ -188,7 +188,7 @@ def test_a_request_skips_or_fails_without_disturbing_a_deployment_that_starts_fi
 )
 def test_each_kind_of_failure_ends_the_execution_with_its_own_error(faults, settings, end):
     """A fault is written ``kind@start+duration``, in seconds."""
-    assert run_deployment(faults, **settings).final_state_and_error == end
+    assert run_deployment(faults, **settings).end == end
 
 
 def test_a_poll_that_may_not_read_the_alarms_rolls_the_deployment_back():
@@ -198,7 +198,7 @@ def test_a_poll_that_may_not_read_the_alarms_rolls_the_deployment_back():
             lambda world: world.answer("cloudwatch.describe_alarms", ACCESS_DENIED),
         ),
     )
-    assert world.final_state_and_error == ("RolledBack", "ClientError")
+    assert world.end == ("RolledBack", "ClientError")
     assert "AccessDenied" in world.cause
 
 
@@ -211,7 +211,7 @@ def test_a_deployment_succeeds_even_if_its_notifications_cannot_be_sent():
         ),
         expected_violations=(NO_FINAL_NOTIFICATION,),
     )
-    assert world.final_state_and_error == DEPLOYED
+    assert world.end == DEPLOYED
     assert world.deploy_execution.data["unheard"]["Error"] == "ClientError"
 
 
@@ -270,7 +270,7 @@ VPC_FUNCTIONS = [
     ],
 )
 def test_each_state_retries_temporary_errors_up_to_its_own_limit(faults, before_function, end):
-    assert run_deployment(faults, before_function).final_state_and_error == end
+    assert run_deployment(faults, before_function).end == end
 
 
 def keep_green_unhealthy(world):
@@ -283,7 +283,7 @@ def test_a_voter_that_stays_unresponsive_rolls_the_deployment_back():
     world = run_deployment(
         "freeze@20+70#2", before_first_call("BeforeInstall", keep_green_unhealthy)
     )
-    assert world.final_state_and_error == ("RolledBack", "ClusterInDanger")
+    assert world.end == ("RolledBack", "ClusterInDanger")
 
 
 @pytest.mark.parametrize(
@@ -299,7 +299,7 @@ def test_failed_polls_count_towards_the_deadline(failure):
 
     faults = outage("codedeploy", at_second=60, duration=900) if failure == "unanswered" else ""
     world = run_deployment(faults, before_function, deadline_minutes=10)
-    assert world.final_state_and_error == ("RolledBack", "DeadlinePassed")
+    assert world.end == ("RolledBack", "DeadlinePassed")
     assert world.deploy_execution.states.count("PollDeployment") == 20
     assert ("AWS" in world.cause) is (failure == "unanswered")
 
@@ -327,7 +327,7 @@ def test_the_deployment_and_its_rollback_each_have_their_own_limit_on_crashed_po
             raise FunctionCrash(function)
 
     world = run_deployment(before=before_function, poll_seconds=10)
-    assert world.final_state_and_error == (end, "Runtime.ExitError")
+    assert world.end == (end, "Runtime.ExitError")
     assert cause in world.cause
     polls = [
         world.deploy_execution.states.count(state) for state in ("PollDeployment", "PollRollback")
@@ -337,7 +337,7 @@ def test_the_deployment_and_its_rollback_each_have_their_own_limit_on_crashed_po
 
 def test_a_commit_is_built_and_its_image_deployed():
     world = run_deployment(request={"source": SOURCE})
-    assert world.final_state_and_error == DEPLOYED
+    assert world.end == DEPLOYED
     assert world.deploy_execution.states.count("PollBuild") > 1
     built = world.deploy_execution.data["build"]["image"]
     old_image = f"{REPOSITORY}@{DIGEST}"
@@ -376,7 +376,7 @@ def test_a_build_that_fails_hangs_or_has_another_commit_is_not_deployed(build, e
         request={"source": SOURCE},
         expected_violations=violations,
     )
-    assert world.final_state_and_error == ("Failed", "BuildFailed")
+    assert world.end == ("Failed", "BuildFailed")
     assert world.deployments == {}
     assert all(part in world.cause for part in expected_texts)
 
@@ -389,7 +389,7 @@ def test_the_first_notification_has_the_location_of_the_snapshot():
         ),
         snapshots="kept",
     )
-    assert world.final_state_and_error == DEPLOYED
+    assert world.end == DEPLOYED
     assert "s3://kept/2027-01-15/one.db" in world.messages[0]
 
 
@@ -411,11 +411,11 @@ def test_a_failed_snapshot_blocks_both_deploy_and_rollback_but_rollback_offers_t
         return deploy_with_failing_snapshot(rollback_request(options, service, None))
 
     world = deploy_with_failing_snapshot({})
-    assert world.final_state_and_error == ("Failed", error.__name__)
+    assert world.end == ("Failed", error.__name__)
     assert world.deployments == {}
     assert "--no-snapshot" not in world.cause
     assert "--no-snapshot" in roll_back().cause
-    assert roll_back("--no-snapshot").final_state_and_error == DEPLOYED
+    assert roll_back("--no-snapshot").end == DEPLOYED
 
 
 def collect_final_states(world):
@@ -437,7 +437,7 @@ def test_a_replace_request_rolls_back_the_active_deployment_unless_it_is_too_lat
     world = run_deployment(f"replace@{arrival_seconds}")
     assert collect_final_states(world) == {FIRST: first_result, "replace": "Deployed"}
     if first_result == "RolledBack":
-        assert world.final_state_and_error[1] == "StoppedForAnother"
+        assert world.end[1] == "StoppedForAnother"
         assert DEPLOYMENT in world.messages[-1]
 
 
@@ -479,7 +479,7 @@ def test_a_successful_deployment_is_not_undone_if_its_last_poll_fails_as_the_nex
 )
 def test_a_handover_succeeds_after_one_of_its_states_fails_twenty_times(state, error):
     world = run_deployment(before=fail_first_calls(20, error, state))
-    assert world.final_state_and_error == DEPLOYED
+    assert world.end == DEPLOYED
     assert world.handovers[HANDOVER_TO_GREEN].state == "HandedOver"
 
 
@@ -498,7 +498,7 @@ def test_a_handover_whose_function_is_broken_fails_the_hook_with_that_error():
     ended = world.handovers[HANDOVER_TO_GREEN].ended
     assert ended.at == "NotHandedOver"
     assert ended.error == "ValueError"
-    assert world.final_state_and_error == ("RolledBack", "CheckFailed")
+    assert world.end == ("RolledBack", "CheckFailed")
     assert "broken" in world.cause
 
 
@@ -506,4 +506,4 @@ def test_a_deployment_rolls_back_if_its_handover_cannot_report_to_codedeploy():
     """The handover ends as ``Unanswered``, and the watchdog fails the hook instead."""
     world = run_deployment(before=fail_first_calls(1, ACCESS_DENIED, "AnswerSucceeded", "Conclude"))
     assert world.handovers[HANDOVER_TO_GREEN].state == "Unanswered"
-    assert world.final_state_and_error[0] == "RolledBack"
+    assert world.end[0] == "RolledBack"

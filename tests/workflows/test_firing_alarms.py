@@ -26,7 +26,7 @@ def fire_alarm_at(state):
 @pytest.mark.extended
 def test_an_already_firing_alarm_rolls_back_and_suggests_ignore_firing_alarms(engine):
     world = run_deployment(before=fire_alarm_at("ValidateRequest"), engine=engine)
-    assert world.final_state_and_error == ("RolledBack", "AlarmRang")
+    assert world.end == ("RolledBack", "AlarmRang")
     assert "ignoreFiringAlarms" in world.cause
 
 
@@ -36,7 +36,7 @@ def test_ignore_firing_alarms_deploys_and_reports_the_ignored_alarm(engine):
     world = run_deployment(
         before=fire_alarm_at("ValidateRequest"), request=IGNORING_REQUEST, engine=engine
     )
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
     assert world.voters == {*GREEN}
     assert f"ignored: {ALARM}" in world.messages[-1]
     rollout = world.deploy_execution.data["observation"]["rollout"]
@@ -48,7 +48,7 @@ def test_ignore_firing_alarms_deploys_and_reports_the_ignored_alarm(engine):
 @pytest.mark.parametrize("state", ["CreateDeployment", "AfterInstall"])
 def test_ignore_firing_alarms_does_not_ignore_an_alarm_that_fires_later(engine, state):
     world = run_deployment(before=fire_alarm_at(state), request=IGNORING_REQUEST, engine=engine)
-    assert world.final_state_and_error == ("RolledBack", "AlarmRang")
+    assert world.end == ("RolledBack", "AlarmRang")
     assert world.voters == {*BLUE}
 
 

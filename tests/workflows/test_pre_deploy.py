@@ -65,7 +65,7 @@ def time_out(world):
 )
 def test_each_step_runs_once_before_the_deployment_exists(engine, execution_input):
     world, calls = deploy_with_steps(engine=engine, request=execution_input)
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
     assert calls == ["migrate", "seed"]
     assert world.deployments_at_step == 0
     assert OK["reason"] in world.messages[-1]
@@ -84,7 +84,7 @@ def test_each_step_runs_once_before_the_deployment_exists(engine, execution_inpu
 )
 def test_a_failed_step_is_not_retried_and_nothing_is_deployed(response, cause):
     world, calls = deploy_with_steps(response)
-    assert world.final_state_and_error == ("Failed", "PreDeployFailed")
+    assert world.end == ("Failed", "PreDeployFailed")
     assert calls == ["migrate"]
     assert world.deployments == {}
     assert cause in world.cause
@@ -103,7 +103,7 @@ def test_a_call_that_lambda_rejected_is_retried_until_the_timeout(error):
     _, calls = deploy_with_steps(error, OK, {"ok": False})
     assert calls == ["migrate", "migrate", "seed"]
     world, calls = deploy_with_steps(*[error] * 100)
-    assert world.final_state_and_error == ("Failed", "PreDeployFailed")
+    assert world.end == ("Failed", "PreDeployFailed")
     assert {*calls} == {"migrate"}
 
 
@@ -116,14 +116,14 @@ def test_run_pre_deploy_is_not_retried_after_a_crash():
         raise FunctionCrash
 
     world, _ = deploy_with_steps(prepare=crash)
-    assert world.final_state_and_error == ("Failed", FunctionCrash.asl)
+    assert world.end == ("Failed", FunctionCrash.asl)
     assert len(crashes) == 1
     assert world.deployments == {}
 
 
 def test_no_step_runs_if_an_alarm_would_roll_the_deployment_back():
     world, calls = deploy_with_steps(prepare=lambda world: world.aws.alarms.add(ALARM))
-    assert world.final_state_and_error == ("Failed", "DeploymentRefused")
+    assert world.end == ("Failed", "DeploymentRefused")
     assert calls == []
     assert "--ignore-firing-alarms" in world.cause
     assert "Nothing was touched" in world.cause
@@ -138,7 +138,7 @@ def test_no_step_runs_during_another_deployment():
         world.hub.sleep(10)
 
     world, calls = deploy_with_steps(prepare=deploy_by_hand)
-    assert world.final_state_and_error == ("Failed", "DeploymentActive")
+    assert world.end == ("Failed", "DeploymentActive")
     assert calls == []
 
 
@@ -147,7 +147,7 @@ def test_no_step_runs_during_another_deployment():
 def test_a_rollback_skips_the_steps(key):
     """Either key makes a request for an existing revision a rollback."""
     world, calls = deploy_with_steps(request={"taskDefinition": "sample:11", key: True})
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
     assert calls == []
 
 
@@ -160,7 +160,7 @@ def test_the_rollback_command_skips_the_steps():
     options = parser("rollback").parse_args(["rollback", "--to", "sample:11"])
     request = {key: value for key, value in _request(options, service, None).items() if value}
     world, calls = deploy_with_steps(request=request)
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
     assert calls == []
 
 

@@ -52,7 +52,7 @@ def test_the_votes_follow_rules_that_move(run, steps, monkeypatch):
     monkeypatch.setattr("tests.crash.engine.SHIFT", steps)
     world, _ = build()
     run(world)
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")
     assert world.voters == set(GREEN)
     assert "misrouted" not in str(world.aws.attributes)
 
@@ -64,7 +64,7 @@ def test_a_rule_that_stays_on_blue_rolls_the_deployment_back(run, rules, options
     listener.stuck[rules] = ON_BLUE
     assert run(world) == set(BLUE)
     assert "green" not in world.handovers
-    assert world.final_state_and_error == ("RolledBack", "CheckFailed")
+    assert world.end == ("RolledBack", "CheckFailed")
     assert_rolled_back(world, f"new tasks: {RULE.format(rules)} forwards to blue.")
     assert "Next: Run `quorumshift doctor` to check the listener rules" in world.cause
 
@@ -121,4 +121,4 @@ def test_a_stale_read_of_the_rules_does_not_fail_the_deployment(run):
             world.hub.after(10, listener.stuck.clear)
 
     run(world, lag)
-    assert world.final_state_and_error == ("Deployed", "")
+    assert world.end == ("Deployed", "")

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from quorumshift.config import load
-from quorumshift.domain.deployment.strategy import GUARDED, stage_of_hook
+from quorumshift.domain.deployment.strategy import VOTE_RETURN_STAGES, stage_of_hook
 from quorumshift.names import HOOKS, Names
 from tests.infra.deployment.test_functions import functions
 from tests.infra.service.test_load_balancing import groups
@@ -45,7 +45,7 @@ def test_every_hook_is_asked_and_rolls_back_when_it_is_silent(by_ecs: Template) 
     last = NAMES.function(HOOKS[-1])
     assert asked == {
         **{stage_of_hook(hook): NAMES.function(hook) for hook in HOOKS},
-        **dict.fromkeys(GUARDED, last),
+        **dict.fromkeys(VOTE_RETURN_STAGES, last),
     }
     assert "PRODUCTION_TRAFFIC_SHIFT" not in asked, "Lambda's trouble would keep users on green"
     for hook in hooks(by_ecs):
