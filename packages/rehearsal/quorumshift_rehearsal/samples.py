@@ -159,4 +159,9 @@ def sample_of(configuration: Configuration) -> Sample:
             "raft check` to test your readiness checks, or `quorumshift rehearse --service "
             "rabbitmq` to see how the guard works"
         )
+    if sample.name != raft.dialect and sample is SAMPLES["kafka"]:  # it has no sidecars
+        raise CannotStart(
+            'the Kafka preset can\'t be rehearsed. Set raft.dialect = "kafka" to use the built-in '
+            "support, and test it with `quorumshift raft check`"
+        )
     return PYSYNCOBJ if LEARNERS in raft.without and not sample.stock else sample

@@ -103,11 +103,6 @@ class Kafka(StockServer):
 
     def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
         """See ``StockServer``."""
-        if plain.raft.dialect != self.name:
-            raise CannotStart(
-                'the Kafka preset can\'t be rehearsed. Set raft.dialect = "kafka" to use the '
-                "built-in support, and test it with `quorumshift raft check`"
-            )
         return {"raft.port": BROKER_PORT, "raft.peer_port": CONTROLLER_PORT}
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
