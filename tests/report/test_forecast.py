@@ -444,10 +444,13 @@ def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
 
 def test_what_only_some_services_do() -> None:
     least = changes((), registry.engine("ecs"), builds=False, saves=False, asks=False)
-    most = changes((), registry.engine("ecs"), builds=True, saves=True, asks=True)
+    most = changes(
+        (), registry.engine("ecs"), builds=True, saves=True, asks=True, runs_commands=True
+    )
     assert [(one.calls, bool(one.only_if)) for one in most if one not in least] == [
         (("codebuild:StartBuild",), True),
         (("s3:PutObject",), False),
+        (("ecs:RegisterTaskDefinition", "ecs:RunTask"), False),
         (("lambda:InvokeFunction",), False),
     ]
 

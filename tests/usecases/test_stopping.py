@@ -41,8 +41,8 @@ class Account:
 
     ``creates_at``: when the deployment appears. ``moves_to``: the state in which the execution was
     when it was stopped. ``leaves_at``: when it gives up the creation and runs on. ``cause``: the
-    reason given for the stop. ``old_voters``: blue nodes that still vote. ``room``: what was in the
-    way.
+    reason given for the stop. ``old_voters``: blue nodes that still vote. ``data``: the rest of the
+    execution's data.
     """
 
     execution: Execution = RUNNING
@@ -54,7 +54,7 @@ class Account:
     leaves_at: float | None = None
     cause: str = ""
     old_voters: tuple[str, ...] = ()
-    room: dict[str, Any] = field(default_factory=dict)
+    data: dict[str, Any] = field(default_factory=dict)
     time: float = 0.0
     done: list[str] = field(default_factory=list)
 
@@ -74,7 +74,7 @@ class Account:
     def place(self, arn: str) -> Position:
         created = self.rollout is not None and self.state != "CreateDeployment"
         document: dict[str, Any] = {"deployment": {"id": "d-1"}} if created else {}
-        return Position(self.state, {**document, "room": self.room} if self.room else document)
+        return Position(self.state, document | self.data)
 
     def stop_execution(self, arn: str, cause: str) -> None:
         self.done.append("execution")
@@ -141,10 +141,21 @@ def test_before_a_deployment_exists_the_execution_is_stopped() -> None:
 
 
 def test_what_it_had_stopped_to_make_room_is_rolled_back_all_the_same() -> None:
-    account = Account(state="WaitForRoom", room={"deployment": "d-0", "stopped": True})
+    account = Account(state="WaitForRoom", data={"room": {"deployment": "d-0", "stopped": True}})
     done = stop(account)
     assert "d-0 was already stopped to make way for it and will still roll back" in done.text
     assert done.replaces == "d-0"
+    assert account.done == ["execution"]
+
+
+def test_stop_during_a_migration_prints_the_command_that_stops_its_task() -> None:
+    task = "arn:aws:ecs:us-east-1:123456789012:task/main/abc"
+    step = {"status": "running", "name": "migrate", "task": task, "started": 1000.0, "seconds": 60}
+    data = {"preDeploy": True, "preDeployResults": {}, "commandStep": step}
+    account = Account(state="PollCommandStep", data=data)
+    message = stop(account).text
+    assert "`aws ecs stop-task --region us-east-1 --cluster main --task abc`" in message
+    assert "nothing was changed" not in message
     assert account.done == ["execution"]
 
 
