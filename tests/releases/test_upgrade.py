@@ -10,8 +10,8 @@ import pytest
 from tests.releases.checkout import ROOT, check_out
 from tests.releases.upgrade_guard import UPDATED
 
-RELEASES = ("45e7a142", "6a49cf22", "10044edb", "fe861c22", "4d80d968")
-"""0.1.0 to 0.5.0. The guard came with 0.2.0, and its table with 0.4.0."""
+RELEASES = ("45e7a142", "6a49cf22", "10044edb", "fe861c22", "4d80d968", "c1fcd7d3")
+"""0.1.0 to 0.6.0. The guard came with 0.2.0, and its table with 0.4.0."""
 
 
 def upgrade(script, release, folder):
