@@ -6,7 +6,7 @@ Run it once, when the release is made. Never edit a record to make a test pass: 
 
 ``interface.txt`` has a line for each subject, with one word for each promise. A later release must
 have all of these words. ``stored.json.xz`` has the state machines, the events that their functions
-got in simulated deployments, an answer of ``Observe``, and what a guard wrote to its table.
+got in simulated deployments, an answer of ``Observe``, and the items written to DynamoDB.
 ``manual.txt`` has each page with its anchors. Add a file by hand for new keys that no example sets.
 """
 
@@ -39,8 +39,10 @@ from quorumshift_rehearsal.faults.table import FAULTS
 from tests.crash import functions, machines
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld
+from tests.crash.scripted import IMAGE
 from tests.crash.tables import Tables
 from tests.crash.world import World
+from tests.workflows.team import OverlappingReleases
 from workflows.rendered import VARIANTS
 
 Promises = Iterator[tuple[str, str]]
@@ -160,10 +162,14 @@ def stored() -> dict[str, Any]:
 
 
 def table_writes() -> list[tuple[str, Any]]:
-    """Each item that a simulated guard writes, with its value."""
+    """Each item that a simulated guard or blue/green pipeline writes, with its value."""
     with mock.patch.object(Tables, "_put", autospec=True, side_effect=Tables._put) as put:
         for faults, engine in GUARDED_RUNS.items():
             RollingWorld(read(faults, KINDS), engine=engine).run()
+        pipeline = OverlappingReleases(read(""), strict=True)
+        pipeline.add_migration()
+        pipeline.start("release", {"image": IMAGE}, at_second=0)
+        pipeline.run_executions()
     items = (call.kwargs["Item"] for call in put.call_args_list)
     return [(item["id"]["S"], json.loads(item["value"]["S"])) for item in items]
 

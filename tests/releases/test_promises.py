@@ -18,8 +18,9 @@ from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.cli.preview import fitted
 from quorumshift.config import Deployment, load
 from quorumshift.domain.cluster.health import limited_nodes
-from quorumshift.domain.data import from_json, stored_fields, to_json
+from quorumshift.domain.data import from_json, from_partial_json, stored_fields, to_json
 from quorumshift.domain.deployment.marks import Mark, read_mark
+from quorumshift.domain.deployment.ownership import Owner
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.handover.lock_record import LockRecord, read_lock_record
@@ -92,11 +93,12 @@ def test_its_files_load_with_every_value(file):
     found, tables = load(file), tomllib.loads(file.read_text())
     tables.pop("format", None)
     tables.get("database", {}).pop("ca_file", None)  # it becomes absolute
-    for key, value in tables.get("raft", {}).pop("declared", {}).items():
+    raft = tables.get("raft", {})
+    for key, value in raft.pop(raft.get("dialect"), {}).items():
         lines = "\n".join(value) if isinstance(value, list) else value
         assert getattr(found.raft.options, key) == lines
     for check, values in zip(found.checks, tables.pop("checks", ()), strict=True):
-        assert {key: getattr(check, key) for key in values} == values
+        assert {key: to_json(getattr(check, key)) for key in values} == values
     for table, values in tables.items():
         loaded = getattr(found, "given_names" if table == "names" else table)
         for key, value in values.items():
@@ -128,6 +130,8 @@ def opened(key, value):
             return replace(store.load(), serial=value["serial"])
         case ["record", deployment]:
             return store.archived(deployment)
+        case ["owner"]:
+            return from_partial_json(Owner, value)
         case ["setups"]:
             return from_json(SetupBackup, value)
         case ["evidence", _]:
@@ -140,7 +144,7 @@ def opened(key, value):
 
 
 @pytest.mark.parametrize("release", [one for one in sorted(RECORDS) if "table" in stored(one)])
-def test_each_item_of_its_guards_table_is_read_whole(release):
+def test_each_dynamodb_item_of_a_release_is_read_whole(release):
     for key, value in stored(release)["table"]:
         found = opened(key, value)
         assert leaves(to_json(found)).items() >= leaves(value).items(), key
