@@ -543,3 +543,24 @@ def test_a_role_takes_no_tags_of_its_stack_that_differ_only_in_case(world, opera
         client.create_stack(StackName=name, TemplateBody=template("old"), Tags=tags("team"))
     with pytest.raises(ClientError, match=r"Role \(AWS::IAM::Role\): Duplicate tag keys"):
         getattr(client, operation)(StackName=name, TemplateBody=template("new"), Tags=tags(*keys))
+
+
+def test_a_stack_update_changes_a_build_projects_buildspec_and_environment(world):
+    name, client = unique("project"), world.client("cloudformation")
+
+    def template(buildspec, size):
+        project = resource(
+            "CodeBuild::Project",
+            Name=name,
+            ServiceRole="arn:aws:iam::123456789012:role/build",
+            Artifacts={"Type": "NO_ARTIFACTS"},
+            Source={"Type": "NO_SOURCE", "BuildSpec": buildspec},
+            Environment={"Type": "LINUX_CONTAINER", "Image": "builder", "ComputeType": size},
+        )
+        return json.dumps({"Resources": {"Project": project}})
+
+    client.create_stack(StackName=name, TemplateBody=template("old", "BUILD_GENERAL1_SMALL"))
+    client.update_stack(StackName=name, TemplateBody=template("new", "BUILD_GENERAL1_LARGE"))
+    (project,) = world.client("codebuild").batch_get_projects(names=[name])["projects"]
+    assert project["source"]["buildspec"] == "new"
+    assert project["environment"]["computeType"] == "BUILD_GENERAL1_LARGE"

@@ -302,6 +302,10 @@ def _change_dashboard(world: World, name: str, changed: Properties) -> None:
     _send(world, "cloudwatch", "PutDashboard", {**changed, "DashboardName": name})
 
 
+def _change_build_project(world: World, name: str, changed: Properties) -> None:
+    _send(world, "codebuild", "UpdateProject", {**changed, "Name": name})
+
+
 _REPLACED = frozenset({"AWS::ECS::TaskDefinition"})
 """Types of which another one is made, whatever differs."""
 _RESERVED = "ReservedConcurrentExecutions"
@@ -333,6 +337,7 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
     "AWS::SQS::QueuePolicy": (frozenset({"PolicyDocument"}), _change_queue_policy),
     "AWS::CloudWatch::Alarm": (frozenset({"AlarmDescription", "OKActions"}), _change_alarm),
     "AWS::CloudWatch::Dashboard": (frozenset({"DashboardBody"}), _change_dashboard),
+    "AWS::CodeBuild::Project": (frozenset({"Environment", "Source"}), _change_build_project),
     _LISTENER: (
         frozenset({"Certificates", "DefaultActions", "Port", "Protocol", "SslPolicy", "Tags"}),
         _change_listener,

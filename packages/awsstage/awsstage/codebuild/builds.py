@@ -112,6 +112,7 @@ class BuildsEngine:
 
     def install(self) -> None:
         """Put these builds in the place of moto's."""
+        from moto.codebuild.exceptions import ResourceNotFoundException
         from moto.codebuild.models import CodeBuildBackend
         from moto.codebuild.responses import CodeBuildResponse
         from moto.core.responses import ActionResult
@@ -137,6 +138,15 @@ class BuildsEngine:
             engine.stop_build(build_id)
             return engine.tell(build_id, self)
 
+        def update_project(self: Any) -> Any:
+            changes = json.loads(self.body)
+            project = self.codebuild_backend.codebuild_projects.get(changes["name"])
+            if project is None:
+                raise ResourceNotFoundException(f"Project cannot be found: {changes['name']}")
+            project.project_metadata.update(changes)
+            return ActionResult({"project": project.project_metadata})
+
+        setattr(CodeBuildResponse, update_project.__name__, update_project)  # moto lacks it
         start = replace(CodeBuildResponse, "start_build", start_build, "self")
         replace(CodeBuildBackend, "batch_get_builds", batch_get_builds, "self ids")
         name = "list_builds_for_project"
