@@ -3,13 +3,17 @@ state, and release the locks when the guard's stack is deleted."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.adapters.aws import custom_resource
-from quorumshift.adapters.aws.stack_lifecycle import StackLifecycle, explain_failure
 from quorumshift.domain.data import table
+from quorumshift.domain.text import one_line
 from quorumshift.logs import logger
 from tasks.wiring import answers_ping, retry_budget, wiring
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.stack_lifecycle import StackLifecycle
 
 
 @answers_ping
@@ -36,7 +40,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
                 lambda: _build_lifecycle().release_locks_if_deleting(event["StackId"])
             )
     except Exception as error:  # noqa: BLE001 # it becomes the reason in the stack's events
-        failure = explain_failure(error, properties)
+        failure = _explain_failure(error, properties)
     if failure:
         logger.error(failure)
     else:
@@ -47,5 +51,19 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
 def _build_lifecycle() -> StackLifecycle:
     """Build the object that performs the custom resources' operations."""
+    # Import the adapter here, so that CloudFormation gets a response even if the import fails.
+    from quorumshift.adapters.aws.stack_lifecycle import StackLifecycle
+
     app = wiring()
     return StackLifecycle(app.client, app.clock, app.settings.cluster, app.settings.ecs_services)
+
+
+def _explain_failure(error: Exception, properties: Mapping[str, Any]) -> str:
+    """Describe a custom resource's unexpected error and what to do, for the stack's events."""
+    message = one_line(str(error))[:500]
+    if properties.keys() & {"Observer", "Migrator", "Observes"}:
+        return f"Could not verify the installation: {message}. Try again."
+    return (
+        f"Could not unlock the tasks: {message}. Try deleting the stack again. If you retain "
+        "this resource instead, the locks expire after raft.lock_minutes."
+    )

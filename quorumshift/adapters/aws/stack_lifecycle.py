@@ -100,14 +100,3 @@ class StackLifecycle:
             return []
         protection = EcsTaskProtection(self.client("ecs"), self.cluster, self.clock)
         return protection.release_all(self.services)
-
-
-def explain_failure(error: Exception, properties: Mapping[str, Any]) -> str:
-    """Describe a custom resource's unexpected error and what to do, for the stack's events."""
-    message = one_line(str(error))[:500]
-    if properties.keys() & {"Observer", "Migrator", "Observes"}:
-        return f"Could not verify the installation: {message}. Try again."
-    return (
-        f"Could not unlock the tasks: {message}. Try deleting the stack again. If you retain "
-        "this resource instead, the locks expire after raft.lock_minutes."
-    )
