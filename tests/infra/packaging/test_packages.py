@@ -75,7 +75,7 @@ def run_from(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
     assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_every_handler_imports_from_the_zip_and_loads_no_library(zipped: Path) -> None:
     """An engine's own handlers may load botocore with its adapters; Lambda's runtime has it."""
     usual = {module(name) for name in HANDLERS.values()} & HANDLERS.keys()
