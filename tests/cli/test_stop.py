@@ -79,7 +79,7 @@ def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """CodeDeploy still lists a deployment as running while its stop is pending."""
-    account = Account(state="WaitForRoom", room={"deployment": "d-0", "stopped": True})
+    account = Account(state="WaitForRoom", data={"room": {"deployment": "d-0", "stopped": True}})
     pending = {"d-0": Deployment("d-0", Progress.RUNNING)}
     assert stopped(monkeypatch, account, active=lambda: "d-0", describe=pending.get) == 0
     said = " ".join(capsys.readouterr().out.split())

@@ -331,7 +331,7 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
             until(lambda: [e for e in hook.asked() if DESCRIPTION_KEY in e["hookDetails"]])[:1],
         ),
     )
-    ours.told[deployment] = call.asked
+    ours.told[deployment] = call.request_details
     assert ours.deployments.of_execution(execution, ours.began) == deployment
     assert ours.deployments.describe(deployment).revision is not None
     with pytest.raises(DeploymentActive, match="is in progress"):
