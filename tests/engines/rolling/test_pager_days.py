@@ -48,7 +48,9 @@ def test_the_page_and_status_name_a_node_without_a_task_also_in_a_deployment(tmp
         assert at.json(0, "status")["next"] == advice
         at.until(lambda: len(at.world.service.staying) == 3)
         at.until(lambda: len(at.world.service.staying) == 2)  # the next node's turn
-        assert at.json(0, "status")["next"].startswith("nothing")
+        during_restart = at.json(0, "status")["next"]
+        assert "missing a task" not in during_restart
+        assert "check the node logs if the cluster stays unhealthy" in during_restart
 
 
 @pytest.mark.slow
