@@ -213,10 +213,14 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     where = ("--region", REGION, "--profile", "stage", "--debug")
     install = ("install", "--libraries", str(stage.folder))
 
+    def guard_functions():
+        functions = stage.client("lambda").list_functions()["Functions"]
+        in_service_stack = configuration.names.function("KeepRevision")
+        return sorted({function["FunctionName"] for function in functions} - {in_service_stack})
+
     def left():
         buckets = [one["Name"] for one in stage.client("s3").list_buckets()["Buckets"]]
-        functions = stage.client("lambda").list_functions()["Functions"]
-        return [one for one in buckets if "-guard-" in one] + functions
+        return [one for one in buckets if "-guard-" in one] + guard_functions()
 
     policy = stage.run(0, "policy", "on-call", *where)[0]
     assert all(f"/{name}" in policy for name in configuration.ecs_services)
@@ -241,7 +245,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert re.search(
         r"SharedLogs\w+ \(AWS::Logs::LogGroup\) failed: .*exists.* The stack was deleted", why
     )
-    assert stage.client("lambda").list_functions()["Functions"] == []
+    assert guard_functions() == []
     stage.client("logs").delete_log_group(**taken)
     stage.client("logs").create_log_group(logGroupName=evidence_group(configuration.names.store))
     printed = stage.run(0, *install, "--yes", "--skip-check", "server")[0]
