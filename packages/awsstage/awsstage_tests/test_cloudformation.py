@@ -564,3 +564,8 @@ def test_a_stack_update_changes_a_build_projects_buildspec_and_environment(world
     (project,) = world.client("codebuild").batch_get_projects(names=[name])["projects"]
     assert project["source"]["buildspec"] == "new"
     assert project["environment"]["computeType"] == "BUILD_GENERAL1_LARGE"
+
+
+def test_updating_a_missing_build_project_fails(world):
+    with pytest.raises(ClientError, match="ResourceNotFoundException"):
+        world.client("codebuild").update_project(name=unique("missing"), description="new")
