@@ -131,7 +131,7 @@ class SecurityGroups(Construct):
 
     def _open_tasks(self, configuration: Configuration) -> None:
         service, raft = configuration.service, configuration.raft
-        for port in sorted({service.port, service.health[0]}):
+        for port in sorted(service.open_ports):
             if self.balancer_id:
                 self._allow(self.balancer, self.tasks, port, "load balancer")
                 self._allow(self.functions, self.tasks, port, "health checks of hooks")

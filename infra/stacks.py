@@ -20,6 +20,7 @@ from infra.packaging import libraries, packages
 from infra.packaging.packages import Artifacts
 from infra.resources import NetworkResources, ServiceResources
 from infra.service.stack import ServiceStack
+from infra.update_check import UpdateCheck
 from quorumshift import bundle
 from quorumshift.config import Configuration
 from quorumshift.domain.releases import VERSION
@@ -47,6 +48,10 @@ def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifa
     stack_type = resources_of(configuration).deployment_stack
     deployment = stack_type(scope, configuration, network, traffic, service, artifacts)
     _after(deployment, before)
+    if configuration.checks_updates:
+        for stack in before:
+            UpdateCheck(stack, configuration, artifacts)
+        UpdateCheck(deployment, configuration, artifacts).add_connection_check()
     for stack in (*before, deployment):
         # Not a tag: CloudFormation would update every resource with each release, listeners too.
         CfnOutput(stack, f"{stack.node.id.rpartition('-')[2].title()}Version", value=VERSION)

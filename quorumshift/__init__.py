@@ -23,6 +23,7 @@ Imports go from the top of this table to the bottom. ``scripts/imports.toml`` ha
 ``engines``   The ways to replace tasks: CodeDeploy, ECS blue/green and rolling
 ``servers``   Support for each type of server, such as etcd
 ``guard``     The guard's control loop and decisions
+``updates``   Refuses stack updates that would harm the running service
 ``adapters``  Implements the ports with AWS, HTTP and gRPC
 ``usecases``  The logic behind the Lambda handlers
 ``ports``     The interfaces for all I/O

@@ -6,11 +6,11 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.state import COMPARE, ClusterState
-from quorumshift.domain.data import to_json
+from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import needs_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
-from quorumshift.names import VARIABLES
+from quorumshift.names import REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
 from quorumshift.usecases.handover import inherit_override
 from tasks.wiring import answers_ping, evidence, wiring
 
@@ -20,10 +20,13 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Observe the cluster's nodes, votes and locks, and return them for ``$.observation``.
 
     Without a ``deploymentId``, the serving tasks count as blue. The CLI also invokes this function,
-    and can ask it to compare the nodes' data or just to return its settings.
+    and can ask it to compare the nodes' data or just to return its settings. A stack update asks
+    it about the running tasks, because the function that checks updates is outside the VPC.
     """
     if event.get(VARIABLES):  # none of them is a secret
         return {VARIABLES: wiring().settings.environment()}
+    if REVISIONS_IN_USE in event or TRY_HEALTH_CHECK in event:
+        return _inspect_tasks(event)
     app = wiring()
     handover_input = HandoverInput.read(event)
     state = app.handover.observe(handover_input.deployment or None)
@@ -35,6 +38,19 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if event.get(COMPARE) and not app.settings.observe_only:
         state = replace(state, copies=app.observer.compare(state.cluster))
     return dict(to_json(state))
+
+
+def _inspect_tasks(event: dict[str, Any]) -> dict[str, Any]:
+    """Answer a stack update's question about the running tasks."""
+    from quorumshift.adapters.http_probe import HttpProbe
+    from quorumshift.updates.inspection import list_revisions_in_use, try_health_check
+    from quorumshift.updates.model import HealthCheck
+
+    app = wiring()
+    if REVISIONS_IN_USE in event:
+        return {REVISIONS_IN_USE: list_revisions_in_use(app.service, app.definitions)}
+    check = from_json(HealthCheck, event[TRY_HEALTH_CHECK])
+    return {TRY_HEALTH_CHECK: try_health_check(check, app.service, HttpProbe())}
 
 
 def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterState:

@@ -18,7 +18,7 @@ from __future__ import annotations
 from shlex import quote
 from typing import cast
 
-from aws_cdk import CfnOutput, Duration, Fn, RemovalPolicy, Stack
+from aws_cdk import CfnDeletionPolicy, CfnOutput, Duration, Fn, RemovalPolicy, Stack
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_ecr as ecr
 from aws_cdk import aws_ecs as ecs
@@ -31,7 +31,7 @@ from constructs import Construct
 
 from infra import resources as imported_resources
 from infra.deployment.engine import resources_of
-from infra.permissions.grants import Arns, Grants
+from infra.permissions.grants import Arns, Grants, allow
 from infra.permissions.roles import WITHOUT_RESOURCE_REASON, accept, accept_wildcards, narrow
 from infra.resources import NetworkResources, ServiceResources
 from infra.service.keep_revision import KeepRevision
@@ -207,6 +207,7 @@ class EcsService(Construct):
             narrow(role, "ecs")
         accept(definition.obtain_execution_role(), "IAM5[Resource::*]", WITHOUT_RESOURCE_REASON)
         self._let_pull(definition.obtain_execution_role())
+        self._grant_retired_secrets(definition.obtain_execution_role())
         if self._configuration.discovery.list_tasks:
             self._let_list_tasks(definition.task_role)
         return definition
@@ -249,6 +250,15 @@ class EcsService(Construct):
                 role.add_to_principal_policy(iam.PolicyStatement(actions=_PULL, resources=[arn]))
                 accept_wildcards(role, [{"Resource": arn}])
 
+    def _grant_retired_secrets(self, role: iam.IRole) -> None:
+        """Keep the secrets of older revisions readable. All revisions share the execution role."""
+        for variable, name in self._configuration.service.retired_secrets.items():
+            self._generated_secret(variable, name).grant_read(role)
+        arns = Arns(Stack.of(self), self._names)
+        for secret in self._configuration.adopt.retired_secrets:
+            statement = allow("secretsmanager:GetSecretValue", arns.secret(secret))
+            role.add_to_principal_policy(iam.PolicyStatement.from_json(statement))
+
     def _generated(self) -> dict[str, ecs.Secret]:
         """Variables whose values Secrets Manager generates. This app never sees them."""
         return {
@@ -269,6 +279,9 @@ class EcsService(Construct):
             if self._configuration.environment.is_kept
             else RemovalPolicy.DESTROY,
         )
+        # A new name replaces the secret, while the serving revision still needs the old one.
+        resource = cast(secretsmanager.CfnSecret, secret.node.default_child)
+        resource.cfn_options.update_replace_policy = CfnDeletionPolicy.RETAIN
         accept(
             secret,
             "SMG4",

@@ -10,8 +10,8 @@ from aws_cdk import CfnResource, Stack
 from aws_cdk import aws_ecs as ecs
 from constructs import Construct
 
+from infra.custom_resource_function import RESPONSE_SECONDS, create_inline_function
 from infra.permissions.grants import Arns, Grants
-from infra.service.inline_function import RESPONSE_SECONDS, create_inline_function
 from quorumshift.names import Names
 
 _ACTIONS = (

@@ -23,10 +23,10 @@ from aws_cdk import aws_s3 as s3
 from constructs import Construct
 
 from infra import resources as imported_resources
+from infra.custom_resource_function import RESPONSE_SECONDS, create_inline_function
 from infra.permissions.grants import allow
 from infra.permissions.roles import accept
 from infra.resources import NetworkResources, TargetGroupNames, TrafficResources, balancer_name
-from infra.service.inline_function import RESPONSE_SECONDS, create_inline_function
 from quorumshift.config import Configuration
 from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD
 from quorumshift.names import Names

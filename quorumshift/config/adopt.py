@@ -9,7 +9,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import SECRET, VARIABLE, check_secret, key, keyword
+from quorumshift.config.keys import (
+    CHECKED,
+    FIXED,
+    SAFE,
+    SECRET,
+    VARIABLE,
+    Effect,
+    check_secret,
+    key,
+    keyword,
+)
 from quorumshift.config.service import INCLUDED_DISK_GIB
 
 if TYPE_CHECKING:
@@ -49,36 +59,36 @@ _NEEDS_WITHOUT_TRAFFIC = {
 _JSON_KEY = r"[A-Za-z0-9_.-]{1,100}"
 _ADDRESS = r"(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)\.){3}(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 _ROLE = r"arn:aws[a-z-]*:iam::\d{12}:role/[A-Za-z0-9+=,.@_/-]{1,512}"
-_NOT_CHECKED = ("load_balancer_dns_name", "secrets", "vpc_ranges")
+_NOT_CHECKED = ("load_balancer_dns_name", "retired_secrets", "secrets", "vpc_ranges")
 
 
-def _optional(pattern: str, allowed: str) -> Any:
-    return key("", pattern=f"|{pattern}", allowed=f"{allowed}, or empty")
+def _optional(pattern: str, allowed: str, effect: Effect) -> Any:
+    return key("", effect=effect, pattern=f"|{pattern}", allowed=f"{allowed}, or empty")
 
 
 def _id(kind: str) -> dict[str, str]:
     return {"pattern": f"{kind}-[0-9a-f]{{8,17}}", "allowed": f"an ID such as {kind}-0123abcd"}
 
 
-def _arn(service: str, resource: str, allowed: str) -> Any:
-    return _optional(rf"arn:aws[a-z-]*:{service}:[a-z0-9-]*:\d{{12}}:{resource}", allowed)
+def _arn(service: str, resource: str, allowed: str, effect: Effect) -> Any:
+    return _optional(rf"arn:aws[a-z-]*:{service}:[a-z0-9-]*:\d{{12}}:{resource}", allowed, effect)
 
 
-def _elastic(resource: str, allowed: str) -> Any:
-    return _arn("elasticloadbalancing", resource, f"the ARN of {allowed}")
+def _elastic(resource: str, allowed: str, effect: Effect) -> Any:
+    return _arn("elasticloadbalancing", resource, f"the ARN of {allowed}", effect)
 
 
-def _listener() -> Any:
+def _listener(effect: Effect) -> Any:
     resource = "listener/app/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}/[0-9a-f]{16}"
-    return _elastic(resource, "a listener on the adopted load balancer")
+    return _elastic(resource, "a listener on the adopted load balancer", effect)
 
 
-def _target_group() -> Any:
-    return _elastic("targetgroup/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}", "a target group")
+def _target_group(effect: Effect) -> Any:
+    return _elastic("targetgroup/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}", "a target group", effect)
 
 
-def _role() -> Any:
-    return _optional(_ROLE, "an IAM role ARN")
+def _role(effect: Effect) -> Any:
+    return _optional(_ROLE, "an IAM role ARN", effect)
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,78 +97,87 @@ class Adopt:
     that they need and that you don't list here. Some keys must be set together. If you leave one
     out, the validation error tells you which key to add. See docs/blue-green/adopting.md."""
 
-    vpc: str = _optional(**_id("vpc"))
+    vpc: str = _optional(effect=FIXED, **_id("vpc"))
     """The VPC for the tasks, the Lambda functions and the load balancer."""
     vpc_ranges: tuple[str, ...] = keyword(
         (),
+        effect=SAFE,
         pattern=rf"{_ADDRESS}/(?:[89]|[12]\d|3[0-2])",
         allowed="an IPv4 range such as 10.0.0.0/16",
     )
     """The VPC's CIDR blocks, from which clients are allowed to connect. This key applies if you set
     ``load_balancer.internal`` or have no load balancer."""
-    private_subnets: tuple[str, ...] = key((), **_id("subnet"))
+    private_subnets: tuple[str, ...] = key((), effect=FIXED, **_id("subnet"))
     """The subnets for the tasks and the Lambda functions, with outbound access through NAT. List at
     least two, or at least one for a declared server. Use three Availability Zones so that the
     quorum survives the loss of one."""
-    public_subnets: tuple[str, ...] = key((), **_id("subnet"))
+    public_subnets: tuple[str, ...] = key((), effect=FIXED, **_id("subnet"))
     """At least two public subnets, if the stacks create an internet-facing load balancer."""
-    outgoing_addresses: tuple[str, ...] = key((), pattern=_ADDRESS, allowed="an IPv4 address")
+    outgoing_addresses: tuple[str, ...] = key(
+        (), effect=SAFE, pattern=_ADDRESS, allowed="an IPv4 address"
+    )
     """The public IP addresses of the VPC's NAT gateways. Only these addresses can reach the test
     listener of an internet-facing load balancer."""
-    tasks_security_group: str = _optional(**_id("sg"))
+    tasks_security_group: str = _optional(effect=FIXED, **_id("sg"))
     """The tasks' security group."""
-    other_security_groups: tuple[str, ...] = keyword((), **_id("sg"))
+    other_security_groups: tuple[str, ...] = keyword((), effect=SAFE, **_id("sg"))
     """The security groups of any services in ``cluster.services`` that don't use
     ``tasks_security_group``. Each group gets an inbound rule for the Lambda functions."""
-    functions_security_group: str = _optional(**_id("sg"))
+    functions_security_group: str = _optional(effect=FIXED, **_id("sg"))
     """The security group for the Lambda functions that connect to the nodes."""
     host_ports: str = keyword(
         "",
+        effect=SAFE,
         pattern=r"|\d{1,5}(-\d{1,5})?",
         allowed="a port or a range such as 32768-65535, or empty",
     )
     """In ``bridge`` network mode, the host ports that are mapped to ``raft.port``. Omit this key if
     the host port is the same as ``raft.port``."""
-    cluster: bool = key(False)
+    cluster: bool = key(False, effect=FIXED)
     """Uses the existing ECS cluster specified by ``names.cluster``."""
     load_balancer: str = _elastic(
-        "loadbalancer/app/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}", "an Application Load Balancer"
+        "loadbalancer/app/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}",
+        "an Application Load Balancer",
+        effect=FIXED,
     )
     """An existing load balancer in ``vpc``. The stacks add a production listener and a test
     listener to it, unless you adopt those too."""
-    load_balancer_dns_name: str = _optional(r"[A-Za-z0-9.-]{4,253}", "a DNS name")
+    load_balancer_dns_name: str = _optional(r"[A-Za-z0-9.-]{4,253}", "a DNS name", effect=SAFE)
     """The load balancer's DNS name, which the Lambda functions use to reach the test listener."""
-    load_balancer_security_group: str = _optional(**_id("sg"))
+    load_balancer_security_group: str = _optional(effect=FIXED, **_id("sg"))
     """The load balancer's security group."""
-    production_listener: str = _listener()
+    production_listener: str = _listener(effect=FIXED)
     """The listener for production traffic. Its default action, or one host or path rule, must
     forward to one of the two target groups. If the stacks create the service with the ``ecs``
     engine, they add a rule for ``load_balancer.host`` instead."""
-    test_listener: str = _listener()
+    test_listener: str = _listener(effect=FIXED)
     """The listener for test traffic, which only the lifecycle hooks use."""
-    blue_target_group: str = _target_group()
+    blue_target_group: str = _target_group(effect=FIXED)
     """The first of two target groups, which must have the ``ip`` target type. Adopt both groups or
     neither. Their health check and stickiness settings aren't changed."""
-    green_target_group: str = _target_group()
+    green_target_group: str = _target_group(effect=FIXED)
     """The second target group."""
-    service: bool = key(False)
+    service: bool = key(False, effect=FIXED)
     """Uses the existing ECS service specified by ``names.service``. The tasks' settings come from
     its current task definition, and ``scaling.enabled`` must be ``false``."""
-    deployment_group: bool = keyword(False)
+    deployment_group: bool = keyword(False, effect=FIXED)
     """Uses the existing CodeDeploy application and deployment group specified by
     ``names.application`` and ``names.deployment_group``. The group's settings aren't changed.
     Instead, quorumshift adds its alarms and automatic rollback to each deployment."""
-    task_role: str = _role()
+    task_role: str = _role(effect=SAFE)
     """The existing service's task role."""
-    execution_role: str = _role()
+    execution_role: str = _role(effect=SAFE)
     """The existing service's task execution role."""
-    other_roles: tuple[str, ...] = keyword((), pattern=_ROLE, allowed="an IAM role ARN")
+    other_roles: tuple[str, ...] = keyword(
+        (), effect=SAFE, pattern=_ROLE, allowed="an IAM role ARN"
+    )
     """The task roles and task execution roles of the other services in ``cluster.services``."""
-    hook_roles: tuple[str, ...] = key((), pattern=_ROLE, allowed="an IAM role ARN")
+    hook_roles: tuple[str, ...] = key((), effect=SAFE, pattern=_ROLE, allowed="an IAM role ARN")
     """With the ``ecs`` engine, the roles that ECS assumes to invoke your service's existing
     lifecycle hooks."""
     secrets: Mapping[str, str] = key(
         {},
+        effect=CHECKED,
         names=VARIABLE,
         pattern=f"(?:{SECRET})(?:#{_JSON_KEY})?",
         allowed="a secret name or ARN, optionally followed by #key to select a JSON field",
@@ -168,6 +187,11 @@ class Adopt:
     ``{DB_PASSWORD = "orders/db#password"}`` passes the ``password`` field of the ``orders/db``
     secret. If a secret is encrypted with a customer managed KMS key, the key policy must allow the
     task execution role to decrypt it."""
+    retired_secrets: tuple[str, ...] = keyword(
+        (), effect=CHECKED, pattern=SECRET, allowed="a secret name or ARN"
+    )
+    """Secrets that only older revisions use. The task execution role can still read them, so that
+    those revisions can start."""
 
     def secret(self, variable: str) -> tuple[str, str]:
         """Return name or ARN of a variable's secret, and the key in its JSON (empty: all)."""
@@ -325,6 +349,8 @@ def _check_tasks(configuration: Configuration, origin: Origin) -> None:
         ("service.command", service.command, revision),
         ("service.health_command", service.health_command, revision),
         ("service.kms_key_variable", service.kms_key_variable, revision),
+        ("service.retired_secrets", service.retired_secrets, revision),
+        ("adopt.retired_secrets", configuration.adopt.retired_secrets, revision),
         ("service.disk_gib", service.disk_gib != INCLUDED_DISK_GIB, revision),
         (
             "discovery.cloud_map",

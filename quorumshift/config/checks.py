@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import COMMAND, OPTIONAL_PATH, key, keyword
+from quorumshift.config.keys import COMMAND, OPTIONAL_PATH, SAFE, key, keyword
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -35,40 +35,46 @@ class OwnCheck:
     See docs/reference/checks.md for examples."""
 
     name: str = key(
+        effect=SAFE,
         pattern=r"[A-Za-z0-9][A-Za-z0-9 ._-]{0,39}",
         allowed="up to 40 characters from A-Z, a-z, 0-9, space, ., _ and -",
     )
     """A unique name, which identifies the check when it fails."""
-    path: str = key("", **OPTIONAL_PATH)
+    path: str = key("", effect=SAFE, **OPTIONAL_PATH)
     """The HTTP path to request. A blue/green deployment sends the request to the green tasks
     through the test listener. The guard sends it to ``service.port`` on each new node."""
-    status: int = key(0, least=0, most=599)
+    status: int = key(0, effect=SAFE, least=0, most=599)
     """The HTTP status code that ``path`` must return. If it's 0, any 2xx code passes."""
     function: str = key(
         "",
+        effect=SAFE,
         pattern=rf"|{_FUNCTION}|arn:aws[a-z-]*:lambda:[a-z0-9-]+:\d{{12}}:function:{_FUNCTION}",
         allowed="a Lambda function name or ARN, or empty",
     )
     """The Lambda function to invoke. It receives a JSON event that describes the deployment, and
     returns ``{"ok": true}`` to pass."""
-    seconds: int = key(10, least=1, most=MAX_COMMAND_SECONDS)
+    seconds: int = key(10, effect=SAFE, least=1, most=MAX_COMMAND_SECONDS)
     """The timeout, including retries. The timeouts of all path and function checks can total at
     most 60 seconds. Pre-deploy steps (see ``when``) have separate totals: 780 seconds for
     functions, and 28,800 for commands. For a ``command``, the default is 3,600."""
-    holds: str = key("", pattern=r".{0,300}", allowed="one line of up to 300 characters")
+    holds: str = key(
+        "", effect=SAFE, pattern=r".{0,300}", allowed="one line of up to 300 characters"
+    )
     """A condition on ``metrics`` that must be true, for example ``green.time <= 1.5 * blue.time``.
     It's evaluated for each minute of data."""
-    metrics: Mapping[str, str] = key({}, names=r"[a-z][a-z0-9_]*")  # it makes a field
+    metrics: Mapping[str, str] = key({}, effect=SAFE, names=r"[a-z][a-z0-9_]*")  # it makes a field
     """The CloudWatch metric for each name in ``holds``. Write it as ``NAMESPACE METRIC STATISTIC``,
     followed by any ``DIMENSION=VALUE`` pairs. For example,
     ``{time = "AWS/ApplicationELB TargetResponseTime Average"}``."""
-    minutes: int = key(2, least=1, most=5)
+    minutes: int = key(2, effect=SAFE, least=1, most=5)
     """The check passes once the ``holds`` condition has been true for this many consecutive
     minutes, and fails once it has been false for as many."""
-    when: str = keyword("", pattern=f"|{PRE_DEPLOY}", allowed=f"{PRE_DEPLOY}, or empty")
+    when: str = keyword(
+        "", effect=SAFE, pattern=f"|{PRE_DEPLOY}", allowed=f"{PRE_DEPLOY}, or empty"
+    )
     """Set this to ``pre-deploy`` to run ``function`` or ``command`` once before any new node
     starts, for example to migrate a database. Only blue/green deployments support it."""
-    command: tuple[str, ...] = keyword((), **COMMAND)
+    command: tuple[str, ...] = keyword((), effect=SAFE, **COMMAND)
     """The command that a pre-deploy step runs as a one-off task of the new revision, for example
     ``["/app/server", "migrate"]``. It replaces the image's ``ENTRYPOINT`` and ``CMD``."""
 

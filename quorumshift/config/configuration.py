@@ -84,6 +84,12 @@ class Configuration:
         return self.layout.has_load_balancer and not self.adopt.load_balancer
 
     @property
+    def checks_updates(self) -> bool:
+        """Whether the stacks refuse harmful updates. The guard of an adopted service doesn't,
+        because its stack owns nothing that the tasks depend on."""
+        return self.layout.has_load_balancer or not self.adopt.service
+
+    @property
     def ecs_services(self) -> tuple[str, ...]:
         """The names of the ECS services that run the nodes."""
         return self.cluster.services or (self.names.service,)

@@ -11,7 +11,17 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.config import choices
 from quorumshift.config.checks import analysis_minutes
 from quorumshift.config.cron import check_cron
-from quorumshift.config.keys import OPTIONAL_SECRET, VARIABLE, key, keyword, one_of
+from quorumshift.config.keys import (
+    CHECKED,
+    FIXED,
+    OPTIONAL_SECRET,
+    SAFE,
+    VARIABLE,
+    Effect,
+    key,
+    keyword,
+    one_of,
+)
 from quorumshift.config.schema import spelled_as
 from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.approval import APPROVALS
@@ -80,8 +90,14 @@ def _check_github(repository: str) -> None:
         )
 
 
-def _time_zone() -> Any:
-    return key("UTC", pattern=r"[A-Za-z0-9_+/-]{1,50}", allowed="a time zone", clean=_clean_zone)
+def _time_zone(effect: Effect) -> Any:
+    return key(
+        "UTC",
+        effect=effect,
+        pattern=r"[A-Za-z0-9_+/-]{1,50}",
+        allowed="a time zone",
+        clean=_clean_zone,
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,15 +105,16 @@ class Deployment:
     """``[deployment]``: the deployment engine, traffic shifting, timeouts, approvals and
     freezes."""
 
-    engine: str = key(next(iter(choices.ENGINES)), choices=lambda: choices.ENGINES)
+    engine: str = key(next(iter(choices.ENGINES)), effect=FIXED, choices=lambda: choices.ENGINES)
     """The mechanism that replaces tasks: ``codedeploy`` for CodeDeploy blue/green deployments,
-    ``ecs`` for ECS's built-in blue/green deployments, or ``rolling`` for the guard. Read
-    docs/blue-green/engines.md before you change the engine of a running service."""
-    moved_from_codedeploy: bool = key(False)
+    ``ecs`` for ECS's built-in blue/green deployments, or ``rolling`` for the guard. A running
+    service can only move from ``codedeploy`` to ``ecs``. See docs/blue-green/engines.md."""
+    moved_from_codedeploy: bool = key(False, effect=FIXED)
     """Set this to ``true`` when you move a service from CodeDeploy to the ``ecs`` engine, and never
     remove it afterwards."""
     config: str = key(
         "CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
+        effect=SAFE,
         pattern=r"[A-Za-z0-9_.:%/+=,@-]{1,100}",
         allowed="a CodeDeploy deployment configuration name or an ECS strategy",
         clean=_clean_config,
@@ -105,37 +122,38 @@ class Deployment:
     """How traffic shifts from blue to green. With the ``ecs`` engine, you can use a strategy such
     as ``blue-green``, ``linear:10%/1m`` or ``canary:10%/5m``. An individual deployment can override
     this key."""
-    termination_wait_minutes: int = key(5, least=0, most=2880)
+    termination_wait_minutes: int = key(5, effect=SAFE, least=0, most=2880)
     """How long the blue tasks keep running after all traffic has shifted to green. With the ``ecs``
     engine, the maximum is ``hook_minutes`` minus 60, which is 1,380 by default. If you adopt a
     CodeDeploy deployment group, set this to match the group's termination wait time."""
-    bake_minutes: int = key(0, least=0, most=1440)
+    bake_minutes: int = key(0, effect=SAFE, least=0, most=1440)
     """The bake time for the ``ecs`` engine: how much longer the blue tasks keep running after both
     the traffic and the votes have moved to green."""
-    hook_minutes: int = keyword(DAY_MINUTES, least=120, most=DAY_MINUTES)
+    hook_minutes: int = keyword(DAY_MINUTES, effect=CHECKED, least=120, most=DAY_MINUTES)
     """How long ECS waits for the last lifecycle hook. This must cover ``termination_wait_minutes``,
     any approval, and an hour for the handover. It applies only to a service that the stacks create
     for the ``ecs`` engine."""
-    poll_seconds: int = key(30, least=5, most=300)
+    poll_seconds: int = key(30, effect=SAFE, least=5, most=300)
     """How often the Step Functions execution polls the deployment. With a long deadline, it polls
     less often to stay within the execution history quota."""
-    deadline_minutes: int = key(180, least=10, most=LONGEST_DEADLINE)
+    deadline_minutes: int = key(180, effect=SAFE, least=10, most=LONGEST_DEADLINE)
     """The timeout for a whole deployment. When it expires, a blue/green deployment is rolled back,
     and the rollback gets the same amount of time. The timeout must be longer than the traffic
     shift, any metric checks, ``termination_wait_minutes`` and ``bake_minutes`` combined. With the
     guard, the maximum is 720 minutes, and a deployment that times out is held (halted without a
     rollback)."""
-    irreversible: bool = key(False)
+    irreversible: bool = key(False, effect=SAFE)
     """Treats deployments as irreversible, meaning that the old version can't read the data that the
     new version writes. An individual deployment can override this key. See
     docs/reference/irreversible.md."""
-    approve: tuple[str, ...] = key((), **one_of(APPROVALS))
+    approve: tuple[str, ...] = key((), effect=SAFE, **one_of(APPROVALS))
     """The points at which a deployment waits for manual approval. For blue/green, these are before
     green gets production traffic (``before-traffic``) and before it gets any votes
     (``before-handover``). For the guard, they're before the first node is replaced and after that
     node's bake. An individual deployment can override this key."""
     freeze: tuple[str, ...] = key(
         (),
+        effect=SAFE,
         pattern=r"[A-Za-z0-9: -]{1,60}",
         allowed="a range of weekdays or dates (YYYY-MM-DD)",
         dates=True,
@@ -144,25 +162,25 @@ class Deployment:
     )
     """Periods in which new deployments aren't allowed, such as ``Fri 16:00 - Mon 06:00``,
     ``2026-12-24`` or ``2026-12-23 12:00 - 2027-01-02 08:00``. Rollbacks are always allowed."""
-    freeze_time_zone: str = _time_zone()
+    freeze_time_zone: str = _time_zone(effect=SAFE)
     """The IANA time zone for ``freeze``, such as ``Europe/Berlin``."""
-    node_minutes: int = keyword(15, least=1, most=240)
+    node_minutes: int = keyword(15, effect=SAFE, least=1, most=240)
     """How long the guard allows for replacing one node. If the new task still isn't healthy after
     this time, the guard treats that as evidence of a bad version. If the replacement is delayed for
     any other reason, the guard notifies you. It can't exceed ``deadline_minutes``."""
-    node_bake_seconds: int = keyword(300, least=0, most=7200)
+    node_bake_seconds: int = keyword(300, effect=SAFE, least=0, most=7200)
     """How long the first new node must be a healthy voter before the guard replaces the next node.
     This waiting period (the bake time) doesn't count toward any timeout."""
-    roll_back_others: bool | None = keyword(None)
+    roll_back_others: bool | None = keyword(None, effect=SAFE)
     """What the guard does when another tool, such as Terraform, deploys a bad version. If it's
     ``true``, the guard rolls the deployment back. If it's ``false``, the guard holds the
     deployment, which halts it without a rollback. Omitting the key is like ``false``, with two
     exceptions. The guard still rolls back when the old tasks are about to lose their scale-in
     protection, or when the hold is blocking urgent AWS maintenance."""
-    replace_due_nodes: bool = keyword(True)
+    replace_due_nodes: bool = keyword(True, effect=SAFE)
     """Replaces voters before AWS stops them, for example for a Fargate task retirement. If it's
     ``false``, you only get a notification."""
-    observe_only: bool | None = keyword(None)
+    observe_only: bool | None = keyword(None, effect=SAFE)
     """Set this to ``true`` to have the guard monitor and report without protecting the cluster. It
     doesn't lock any tasks, and has no permission to make changes in ECS."""
     options: Any = field(default=None, kw_only=True)
@@ -184,14 +202,14 @@ class Trial:
     """``[trial]``: a load test that the green tasks must pass before they get production
     traffic."""
 
-    requests: int = key(0, least=0, most=10_000)
+    requests: int = key(0, effect=SAFE, least=0, most=10_000)
     """The number of requests to send to ``service.trial_path``. Every request must succeed. If it's
     0, the lifecycle hook sends only a few requests, and doesn't apply ``p99_ms``."""
-    seconds: int = key(10, least=1, most=60)
+    seconds: int = key(10, effect=SAFE, least=1, most=60)
     """The duration of the load test."""
-    p99_ms: int = key(1000, least=1, most=5000)
+    p99_ms: int = key(1000, effect=SAFE, least=1, most=5000)
     """The maximum 99th percentile response time, in milliseconds."""
-    listener_seconds: int = keyword(30, least=0, most=120)
+    listener_seconds: int = keyword(30, effect=SAFE, least=0, most=120)
     """How long to wait for the test listener to switch from blue to green. If the wait is too
     short, the tests run against blue. The lifecycle hook normally sends its test requests directly
     to each green task, and skips this wait. It waits only if you use a load test, ``[[checks]]`` or
@@ -204,19 +222,23 @@ class Alarms:
     three alarms for each target group, on response time, 5xx responses and unhealthy targets. The
     guard watches only the alarms in ``own``."""
 
-    response_time_seconds: float = key(1.0, least=0.001, most=60)
+    response_time_seconds: float = key(1.0, effect=SAFE, least=0.001, most=60)
     """The alarm fires when the average response time exceeds this value."""
-    failed_percent: float = key(5.0, least=0, most=100)
+    failed_percent: float = key(5.0, effect=SAFE, least=0, most=100)
     """The alarm fires when the percentage of 5xx responses exceeds this value. Periods with fewer
     than three 5xx responses don't count. Set it to 100 to keep the alarm from ever firing."""
-    unhealthy_hosts: int = key(0, least=0, most=8)
+    unhealthy_hosts: int = key(0, effect=SAFE, least=0, most=8)
     """The alarm fires when the number of unhealthy targets exceeds this value."""
-    period_seconds: int = key(60, least=60, most=3600)
+    period_seconds: int = key(60, effect=SAFE, least=60, most=3600)
     """The period of the three alarms. It must be a multiple of 60."""
-    evaluation_periods: int = key(2, least=1, most=10)
+    evaluation_periods: int = key(2, effect=SAFE, least=1, most=10)
     """The number of consecutive periods that must breach a threshold before its alarm fires."""
     own: tuple[str, ...] = key(
-        (), pattern=r".{1,255}", allowed="the name of a CloudWatch alarm", any_spaces=True
+        (),
+        effect=CHECKED,
+        pattern=r".{1,255}",
+        allowed="the name of a CloudWatch alarm",
+        any_spaces=True,
     )
     """Your existing alarms that should also stop a deployment. Blue/green supports up to four.
     These alarms must not treat missing data as breaching."""
@@ -230,18 +252,20 @@ class Notifications:
 
     email: str = key(
         "",
+        effect=SAFE,
         pattern=r"|[^@\s]+@[^@\s]+\.[^@\s]+",
         allowed="an email address, or empty",
         check=_check_email,
     )
     """An address to subscribe to the topic. The recipient must confirm the subscription."""
-    alarms: bool = key(False)
+    alarms: bool = key(False, effect=SAFE)
     """Also sends a notification whenever one of the target group alarms in ``[alarms]`` fires."""
-    slack_secret: str = key("", **OPTIONAL_SECRET)
+    slack_secret: str = key("", effect=SAFE, **OPTIONAL_SECRET)
     """A secret that contains the URL of a Slack incoming webhook, to which notifications are
     posted."""
     topic: str = keyword(
         "",
+        effect=SAFE,
         pattern="|[A-Za-z0-9_-]{1,100}",
         allowed="the name (not the ARN) of a standard SNS topic, or empty",
     )
@@ -258,15 +282,17 @@ class Schedule:
     deployment is skipped during a freeze or another deployment, and is rejected if the image tag
     now points to a different image in ECR."""
 
-    enabled: bool = key(False)
+    enabled: bool = key(False, effect=SAFE)
     """Turns on scheduled deployments."""
-    expression: str = key("cron(0 4 ? * MON-FRI *)", clean=_clean_cron, check=check_cron)
+    expression: str = key(
+        "cron(0 4 ? * MON-FRI *)", effect=SAFE, clean=_clean_cron, check=check_cron
+    )
     """An EventBridge Scheduler ``cron(…)`` expression. The default runs at 04:00 on weekdays.
     ``rate(…)`` isn't supported, because it would start a deployment as soon as the schedule was
     created."""
-    time_zone: str = _time_zone()
+    time_zone: str = _time_zone(effect=SAFE)
     """The IANA time zone for ``expression``, such as ``Europe/Berlin``."""
-    window_minutes: int = key(0, least=0, most=1440)
+    window_minutes: int = key(0, effect=SAFE, least=0, most=1440)
     """The flexible time window: the deployment starts up to this many minutes after the scheduled
     time. If it's 0, the deployment starts at the scheduled time."""
 
@@ -275,9 +301,9 @@ class Schedule:
 class Functions:
     """``[functions]``: settings for quorumshift's Lambda functions."""
 
-    architecture: str = key("arm64", **one_of(("arm64", "x86_64")))
+    architecture: str = key("arm64", effect=SAFE, **one_of(("arm64", "x86_64")))
     """The instruction set architecture of the Lambda functions."""
-    reserve: bool = key(True)
+    reserve: bool = key(True, effect=SAFE)
     """Sets reserved concurrency to 2 for each lifecycle hook and the watchdog function, and to 1
     for the ``recover`` function so that two recoveries can't run at once. A new AWS account's
     concurrency quota may be too low for these reservations. ``quorumshift doctor`` checks the
@@ -289,7 +315,7 @@ class Images:
     """``[images]``: which images quorumshift deploys. A deployed image can read the service's
     secrets, so by default it must come from the service's own ECR repository."""
 
-    allow: tuple[str, ...] = key((), pattern=_REPOSITORY, allowed=_REPOSITORIES)
+    allow: tuple[str, ...] = key((), effect=CHECKED, pattern=_REPOSITORY, allowed=_REPOSITORIES)
     """Other repositories to allow, such as ``docker.io/library/nginx``. For blue/green, you must
     refer to their images by digest. An ECR repository in another account must also allow the pull
     in its repository policy."""
@@ -303,42 +329,50 @@ class Build:
 
     repository: str = key(
         "",
+        effect=SAFE,
         pattern=r"|https://github\.com/[A-Za-z0-9_.-]+/[A-Za-z0-9_.-]+",
         allowed="https://github.com/<owner>/<repository>, or empty",
     )
     """The GitHub repository to build. If you omit it, the stacks don't create a CodeBuild
     project."""
-    branch: str = key("release", pattern=r"[A-Za-z0-9_./-]{1,100}", allowed="a branch name")
+    branch: str = key(
+        "release", effect=SAFE, pattern=r"[A-Za-z0-9_./-]{1,100}", allowed="a branch name"
+    )
     """The branch that's built when you start a build manually in CodeBuild."""
-    dockerfile: str = key("Dockerfile", pattern=r"[A-Za-z0-9_./-]{1,200}", allowed="a path")
+    dockerfile: str = key(
+        "Dockerfile", effect=SAFE, pattern=r"[A-Za-z0-9_./-]{1,200}", allowed="a path"
+    )
     """The path to the Dockerfile from the repository's root, even if you set ``context``."""
     context: str = keyword(
         ".",
+        effect=SAFE,
         pattern=r"(?!/|(.*/)?\.\.(/|$))[^\\\n]{1,200}",
         allowed="a relative path inside the repository, with forward slashes",
     )
     """The folder that Docker uses as the build context."""
     target: str = keyword(
-        "", pattern=r"|[A-Za-z][A-Za-z0-9_.-]{0,127}", allowed="a stage name, or empty"
+        "", effect=SAFE, pattern=r"|[A-Za-z][A-Za-z0-9_.-]{0,127}", allowed="a stage name, or empty"
     )
     """The stage of a multi-stage Dockerfile to build. The default is the last stage."""
-    args: Mapping[str, str] = keyword({}, names=VARIABLE, verbatim=True)
+    args: Mapping[str, str] = keyword({}, effect=SAFE, names=VARIABLE, verbatim=True)
     """Build arguments, for example ``{PROFILE = "release"}``. Values are passed exactly as written.
     Arguments that look like secrets are rejected unless ``service.not_secret`` lists them."""
-    submodules: bool = keyword(False)
+    submodules: bool = keyword(False, effect=SAFE)
     """Also checks out the repository's Git submodules."""
     connection: str = keyword(
         "",
+        effect=SAFE,
         pattern=r"|arn:aws[a-z-]*:(codeconnections|codestar-connections):[a-z0-9-]+:\d{12}"
         r":connection/[A-Za-z0-9-]+",
         allowed="the ARN of a connection in AWS CodeConnections, or empty",
     )
     """The GitHub connection that CodeBuild uses to clone a private repository."""
-    docker_hub_secret: str = keyword("", **OPTIONAL_SECRET)
+    docker_hub_secret: str = keyword("", effect=SAFE, **OPTIONAL_SECRET)
     """A JSON secret with the ``username`` and ``password`` that the build uses to sign in to Docker
     Hub, which throttles anonymous pulls."""
     size: str = keyword(
         "",
+        effect=SAFE,
         pattern="|small|medium|large|xlarge|2xlarge",
         allowed="small, medium, large, xlarge or 2xlarge, or empty",
     )
@@ -365,6 +399,7 @@ class GitHub:
     # AssumeRolePolicyDocument).
     repository: str = key(
         "",
+        effect=SAFE,
         pattern=r"|[A-Za-z0-9_.-]+(@[0-9]+)?/[A-Za-z0-9_.-]+(@[0-9]+)?",
         allowed="<owner>/<repository>, or empty",
         check=_check_github,
@@ -374,12 +409,13 @@ class GitHub:
     stacks don't create the role."""
     environment: str = key(
         "production",
+        effect=SAFE,
         pattern=r"(?! )(?:(?![*?$])[ -~¡-ÿ]){1,255}(?<! )",
         allowed="an environment name of up to 255 Latin letters, digits and symbols, except *, ? "
         "and $",
     )
     """The GitHub environment that a job must use to assume the role."""
-    register: bool = keyword(False)
+    register: bool = keyword(False, effect=SAFE)
     """Also lets the role register task definitions that use the tasks' IAM roles. The GitHub action
     needs this to deploy a task definition file. **A job can then run any command with access to the
     service's secrets.**"""

@@ -1,7 +1,7 @@
 """Declares the keys of ``quorumshift.toml``.
 
 A table is a dataclass, and a key is a field that :func:`keyword` makes. The field has the key's
-default and the rule for its value; the docstring below it becomes
+default, the rule for its value and the :class:`Effect` of an edit; the docstring below it becomes
 docs/reference/configuration.md. A rule for several keys is in the function ``check`` of the
 table's module. A server kind or an engine adds its keys and rules with :class:`OwnKeys`.
 """
@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import MISSING, Field, field, fields
+from enum import StrEnum
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -46,6 +47,29 @@ COMMAND = {
     "verbatim": True,
 }
 OPTIONAL_PATH = {"pattern": f"|{_PATH}", "allowed": f"{PATH['allowed']}, or empty"}
+
+
+class Effect(StrEnum):
+    """What a stack update does to a running service after you edit a key.
+
+    ``quorumshift.updates`` enforces the last two, and ``tests/infra/test_key_effects.py`` compares
+    each key's effect with the resources that it changes.
+    """
+
+    SAFE = "safe"
+    """The edit applies at once, and changes nothing that the running tasks depend on."""
+    NEXT_DEPLOYMENT = "next deployment"
+    """The edit registers a task definition revision, which runs once you deploy it."""
+    CHECKED = "checked"
+    """The update is checked against the serving tasks, and refused if it would harm them."""
+    FIXED = "fixed"
+    """The value is fixed when the service is created, so the update is refused."""
+
+
+SAFE = Effect.SAFE
+NEXT_DEPLOYMENT = Effect.NEXT_DEPLOYMENT
+CHECKED = Effect.CHECKED
+FIXED = Effect.FIXED
 
 
 class KeyRule(NamedTuple):
@@ -128,9 +152,9 @@ class Unsaid(tuple[str, ...]):
     """An empty list as a default, which ``checked`` can tell from an empty list that was given."""
 
 
-def key(default: Any = MISSING, **rule: Any) -> Any:
+def key(default: Any = MISSING, *, effect: Effect | None = None, **rule: Any) -> Any:
     """Declare a key; ``rule`` has fields of :class:`KeyRule`. Without a default it is required."""
-    metadata = {"rule": KeyRule(**rule)}
+    metadata = {"rule": KeyRule(**rule), "effect": effect}
     if isinstance(default, dict):
         frozen = MappingProxyType(dict(default))
         return field(default_factory=lambda: frozen, metadata=metadata)

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import PORT, clean_host, key, keyword
+from quorumshift.config.keys import CHECKED, FIXED, PORT, SAFE, clean_host, key, keyword
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -39,6 +39,7 @@ class LoadBalancer:
 
     certificate: str = key(
         "",
+        effect=CHECKED,
         pattern=r"|arn:aws[a-z-]*:acm:[a-z0-9-]+:\d{12}:certificate/[0-9a-f-]{36}",
         allowed="the ARN of a certificate in AWS Certificate Manager, or empty",
     )
@@ -48,45 +49,44 @@ class LoadBalancer:
     listeners, set only ``host``."""
     host: str = key(
         "",
+        effect=CHECKED,
         pattern=r"|(?=.{4,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]",
         allowed="a lowercase hostname such as play.example.com, or empty",
         clean=clean_host,
     )
     """The hostname that clients connect to. The certificate must be valid for this name."""
-    plain_http: bool = key(False)
+    plain_http: bool = key(False, effect=CHECKED)
     """Uses HTTP listeners instead of HTTPS, so you don't need ``certificate`` or ``host``. Anyone
     on the network path can read the traffic."""
-    internal: bool = keyword(False)
+    internal: bool = keyword(False, effect=FIXED)
     """Creates an internal load balancer, which is reachable only from the VPC. If you also set
     ``discovery.cloud_map``, clients in the VPC can connect directly to ``service.port`` on the
-    tasks. Decide before you create the stacks: a change requires replacing the load balancer, which
-    CloudFormation can't do while its name is in use."""
-    grpc: bool = keyword(False)
+    tasks."""
+    grpc: bool = keyword(False, effect=FIXED)
     """Sets the target groups' protocol version to gRPC, so they forward only gRPC requests. AWS
     requires HTTPS listeners for this. Any gRPC status code passes the target group health check.
     The failed requests alarm counts only HTTP 5xx responses, so add an alarm for gRPC errors to
-    ``alarms.own``. Set this key before you create the stacks, because CloudFormation can't apply a
-    later change."""
-    listener_port: int = key(8080, **PORT)
+    ``alarms.own``."""
+    listener_port: int = key(8080, effect=CHECKED, **PORT)
     """The production listener's port. It can't be 80 if the stacks create the load balancer with
     HTTPS."""
-    test_listener_port: int = key(9090, **PORT)
+    test_listener_port: int = key(9090, effect=CHECKED, **PORT)
     """The test listener's port, which only the Lambda functions can reach."""
-    rule_priority: int = key(1, least=1, most=50_000)
+    rule_priority: int = key(1, effect=CHECKED, least=1, most=50_000)
     """The priority of the rule that's added to each listener for the ``ecs`` engine. No other rule
     on the listener can have the same priority."""
-    deregistration_delay_seconds: int = key(30, least=0, most=3600)
+    deregistration_delay_seconds: int = key(30, effect=SAFE, least=0, most=3600)
     """How long a deregistering task has to complete its in-flight requests."""
-    health_interval_seconds: int = key(30, least=5, most=300)
+    health_interval_seconds: int = key(30, effect=CHECKED, least=5, most=300)
     """The interval between the target group's health checks of each task."""
-    health_timeout_seconds: int = key(5, least=2, most=120)
+    health_timeout_seconds: int = key(5, effect=CHECKED, least=2, most=120)
     """How long a health check waits for a response before it fails. It must be less than
     ``health_interval_seconds``."""
-    healthy_threshold: int = key(2, least=2, most=10)
+    healthy_threshold: int = key(2, effect=CHECKED, least=2, most=10)
     """The number of consecutive successful health checks before a task is considered healthy."""
-    unhealthy_threshold: int = key(3, least=2, most=10)
+    unhealthy_threshold: int = key(3, effect=CHECKED, least=2, most=10)
     """The number of consecutive failed health checks before a task is considered unhealthy."""
-    stickiness_seconds: int = key(86400, least=0, most=604800)
+    stickiness_seconds: int = key(86400, effect=SAFE, least=0, most=604800)
     """How long the stickiness cookie routes a client to the same task. Set it to 0 to turn off
     sticky sessions."""
 

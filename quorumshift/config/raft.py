@@ -13,11 +13,14 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.config import choices
 from quorumshift.config.keys import (
+    CHECKED,
     DISCOVERIES,
+    FIXED,
     OPTIONAL,
     OPTIONAL_SECRET,
     PEER_PORT,
     PORT,
+    SAFE,
     STATIC,
     TLS,
     TLS_OFF,
@@ -52,46 +55,48 @@ class Raft:
     """``[raft]``: how quorumshift connects to the nodes, and the safety rules that it enforces.
     These settings also apply to servers that don't use Raft."""
 
-    dialect: str = key(next(iter(choices.SERVERS)), choices=lambda: choices.SERVERS)
+    dialect: str = key(next(iter(choices.SERVERS)), effect=FIXED, choices=lambda: choices.SERVERS)
     """The type of server. Use ``http`` for your own Raft implementation, and ``declared`` for any
     other clustered server without built-in support."""
     without: tuple[str, ...] = key(
         Unsaid(),
+        effect=SAFE,
         pattern="|".join(OPTIONAL),
         allowed="learners or transfer (removal is required, or old nodes would remain voters)",
     )
     """The optional features that your Raft implementation lacks: learners, leadership transfer, or
     both. Member removal isn't optional, because old voters would stay in the cluster forever. For
     ``consul``, the default is ``["transfer"]``."""
-    port: int = key(2379, **PORT)
+    port: int = key(2379, effect=FIXED, **PORT)
     """The port on which each node reports its Raft status. NATS, ZooKeeper, Vault, Consul and Nomad
     default to their standard ports instead. It can be the same as ``service.port``, but then anyone
     who can reach the load balancer can also reach the membership API."""
-    peer_port: int = key(PEER_PORT, **PORT)
+    peer_port: int = key(PEER_PORT, effect=FIXED, **PORT)
     """The port that the nodes use to communicate with each other. As with ``port``, the default
     depends on ``dialect``."""
-    recovery_port: int = key(0, least=0, most=65535)
+    recovery_port: int = key(0, effect=FIXED, least=0, most=65535)
     """The port of each task's recovery API, which ``quorumshift recover`` calls to restart the
-    server as a single-node cluster. Leave it at 0 if your image doesn't provide this API. See
-    docs/reference/recovery.md."""
-    bootstrap_port: int = keyword(0, least=0, most=65535)
+    server as a single-node cluster. Leave it at 0 if your image doesn't provide this API. You can
+    add it later. See docs/reference/recovery.md."""
+    bootstrap_port: int = keyword(0, effect=FIXED, least=0, most=65535)
     """The port of each task's bootstrap API, which quorumshift calls to form the initial cluster.
     It can be the same as ``recovery_port``. Leave it at 0 if your service bootstraps its own
-    cluster."""
-    launcher: bool = keyword(False)
+    cluster. You can add it later."""
+    launcher: bool = keyword(False, effect=FIXED)
     """Set this to ``true`` if your image starts etcd or ZooKeeper through quorumshift's
-    launcher."""
-    grpc: bool = key(False)
+    launcher. You can turn it on later."""
+    grpc: bool = key(False, effect=CHECKED)
     """Connects to etcd over gRPC instead of through its JSON gateway. See docs/servers/etcd.md."""
-    max_learners: int = key(1, least=1, most=99)
+    max_learners: int = key(1, effect=SAFE, least=1, most=99)
     """The number of learners that etcd allows at once. It must match ``--max-learners`` on every
     member."""
-    tls: str = key(TLS_OFF, **one_of(TLS))
+    tls: str = key(TLS_OFF, effect=CHECKED, **one_of(TLS))
     """Whether the Lambda functions connect to the nodes over TLS. ``verify-full`` verifies both the
     certificate and the hostname. With ``off``, everything is sent unencrypted, including passwords.
     The ``snaketron`` dialect doesn't support TLS."""
     tls_name: str = key(
         "",
+        effect=CHECKED,
         pattern=r"|[A-Za-z0-9*.-]{1,253}(,[A-Za-z0-9*.-]{1,253})*",
         allowed="comma-separated hostnames, or empty",
         clean=lambda text: text.replace(", ", ","),
@@ -99,7 +104,7 @@ class Raft:
     """The hostname to expect in the nodes' certificates. If you omit it, each certificate must be
     valid for its node's address. If the nodes have different hostnames, list them all or use a
     pattern such as ``search-*.example.com``."""
-    secret: str = key("", **OPTIONAL_SECRET)
+    secret: str = key("", effect=CHECKED, **OPTIONAL_SECRET)
     """A secret that you create with the credentials for the nodes. Its value is a JSON object with
     any of these fields: ``ca``, ``certificate`` and ``key`` for TLS (in PEM format, with no
     passphrase); ``username`` and ``password`` (an etcd user needs the ``root`` role); and ``token``
@@ -107,11 +112,12 @@ class Raft:
     rotation, quorumshift rereads the secret every five minutes, and also tries the values in its
     previous version (``AWSPREVIOUS``). The client certificate always comes from the current
     version."""
-    http: Mapping[str, str] = key({})
+    http: Mapping[str, str] = key({}, effect=CHECKED)
     """For the ``http`` dialect, maps quorumshift's requests to your server's existing admin API.
     See docs/servers/your-own-raft.md."""
     waits_with: str = key(
         "",
+        effect=SAFE,
         pattern=rf"|(?=.{{,80}}$){VARIABLE}=.+",
         allowed="a NAME=value pair of up to 80 characters, or empty",
     )
@@ -119,32 +125,39 @@ class Raft:
     needs one. For example, ``AUTO_PROMOTE=false``. quorumshift rejects any revision that doesn't
     have this setting."""
     # A key without a docstring has it in Policy.
-    tolerance: int = key(_POLICY.tolerance, least=0, most=4)
-    minimum_voters: int = key(_POLICY.minimum_voters, least=1, most=9)
+    tolerance: int = key(_POLICY.tolerance, effect=SAFE, least=0, most=4)
+    minimum_voters: int = key(_POLICY.minimum_voters, effect=SAFE, least=1, most=9)
     voters: str = key(
         _POLICY.voters,
+        effect=SAFE,
         pattern="all|odd|[1-9]",
         allowed='"all", "odd" or 1 to 9',
         numbers=True,
         clean=str.lower,
     )
-    trailing_entries: int = key(_POLICY.trailing_entries, least=0, most=1_000_000)
-    stabilisation_seconds: float = key(_POLICY.stabilisation_seconds, least=0, most=300)
-    settle_deadline_seconds: float = key(_POLICY.settle_deadline_seconds, least=1, most=600)
-    lock_minutes: int = key(_POLICY.lock_minutes, least=1, most=2880, allowed="60 to 2,880")
-    bake_before_majority: bool = key(_POLICY.bake_before_majority)
-    allow_unlocked: bool = key(_POLICY.allow_unlocked)
-    allow_inferred: bool = key(_POLICY.allow_inferred)
-    drain_connections: int = key(_POLICY.drain_connections, least=0, most=1_000_000)
-    drain_minutes: int = key(_POLICY.drain_minutes, least=0, most=30)
-    reconcile: bool = key(_POLICY.reconcile)
-    snapshot_days: int = key(0, least=0, most=3650)
+    trailing_entries: int = key(_POLICY.trailing_entries, effect=SAFE, least=0, most=1_000_000)
+    stabilisation_seconds: float = key(
+        _POLICY.stabilisation_seconds, effect=SAFE, least=0, most=300
+    )
+    settle_deadline_seconds: float = key(
+        _POLICY.settle_deadline_seconds, effect=SAFE, least=1, most=600
+    )
+    lock_minutes: int = key(
+        _POLICY.lock_minutes, effect=SAFE, least=1, most=2880, allowed="60 to 2,880"
+    )
+    bake_before_majority: bool = key(_POLICY.bake_before_majority, effect=SAFE)
+    allow_unlocked: bool = key(_POLICY.allow_unlocked, effect=SAFE)
+    allow_inferred: bool = key(_POLICY.allow_inferred, effect=SAFE)
+    drain_connections: int = key(_POLICY.drain_connections, effect=SAFE, least=0, most=1_000_000)
+    drain_minutes: int = key(_POLICY.drain_minutes, effect=SAFE, least=0, most=30)
+    reconcile: bool = key(_POLICY.reconcile, effect=CHECKED)
+    snapshot_days: int = key(0, effect=SAFE, least=0, most=3650)
     """Saves a snapshot of the cluster's data before each deployment, and keeps it for this many
-    days. If it's 0, no snapshots are saved."""
-    snapshot_daily: bool | None = keyword(None)
+    days. If it's 0, no snapshots are saved. Lowering it also expires existing snapshots sooner."""
+    snapshot_daily: bool | None = keyword(None, effect=SAFE)
     """Set this to ``true`` to have the guard also save a snapshot every day. It requires
     ``snapshot_days``. The latest daily snapshot never expires."""
-    guessed: bool = keyword(False)
+    guessed: bool = keyword(False, effect=SAFE)
     """``init`` adds this key when it had to guess the ``[raft]`` settings. ``doctor`` fails until
     you've reviewed the settings and removed the key."""
     options: Any = field(default=None, kw_only=True)
@@ -182,22 +195,23 @@ class Discovery:
     """``[discovery]``: how quorumshift finds each node's Raft ID, and how the tasks find each
     other. The Lambda functions always get the list of tasks from ECS."""
 
-    kind: str = key(DISCOVERIES[0], **one_of(DISCOVERIES))
+    kind: str = key(DISCOVERIES[0], effect=CHECKED, **one_of(DISCOVERIES))
     """Where the Raft IDs come from. With ``ecs``, each node reports its own ID. With ``postgres``,
     the IDs are read from SnakeTron's ``servers`` table, using the settings in ``[database]``."""
     cloud_map: str = keyword(
         "",
+        effect=FIXED,
         pattern=r"|(?=.{1,227}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?",
         allowed="a lowercase domain name such as orders.internal, or empty",
         clean=clean_host,
     )
     """A Cloud Map private DNS namespace for the stacks to create. The hostname
     ``<name>.<namespace>`` resolves to up to eight healthy tasks, both blue and green, and is passed
-    to the container as ``QUORUMSHIFT_PEERS``. With the ``codedeploy`` engine, you must set this key
-    before the service is created."""
-    list_tasks: bool = keyword(False)
+    to the container as ``QUORUMSHIFT_PEERS``. You can add it later, unless the service was created
+    with the ``codedeploy`` engine."""
+    list_tasks: bool = keyword(False, effect=FIXED)
     """Grants the task role ``ecs:ListTasks`` and ``ecs:DescribeTasks`` in its own ECS cluster, so
-    that a task can look up its peers."""
+    that a task can look up its peers. You can turn it on later."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,23 +220,24 @@ class Database:
     allow inbound connections from the security groups in the network stack's ``TasksSecurityGroup``
     and ``FunctionsSecurityGroup`` outputs."""
 
-    secret: str = key("", **OPTIONAL_SECRET)
+    secret: str = key("", effect=CHECKED, **OPTIONAL_SECRET)
     """A secret that contains a JSON object with ``host``, ``port``, ``username``, ``password`` and
     ``dbname``. Prefer the complete ARN. You can't use a name that ends with a hyphen and six
     characters, because Secrets Manager would mistake that for an ARN's suffix."""
-    reader_secret: str = key("", **OPTIONAL_SECRET)
+    reader_secret: str = key("", effect=CHECKED, **OPTIONAL_SECRET)
     """A secret in the same format, for a database user that has only ``SELECT`` on the ``servers``
     table. If you set it, the Lambda functions connect as this user and have no access to
     ``secret``."""
-    tls: str = key(TLS[0], **one_of(TLS))
+    tls: str = key(TLS[0], effect=CHECKED, **one_of(TLS))
     """Whether the Lambda functions connect to the database over TLS. ``verify-full`` verifies both
     the certificate and the hostname."""
-    ca_file: str = key("", any_spaces=True)
+    ca_file: str = key("", effect=CHECKED, any_spaces=True)
     """The path to a PEM or DER file with the CA certificates to trust, relative to
     ``quorumshift.toml``. If you omit it, the system's certificate authorities are used, which don't
     include the Amazon RDS CAs."""
     region: str = key(
         "",
+        effect=CHECKED,
         pattern=r"|[A-Za-z0-9._-]{1,50}",
         allowed="up to 50 characters from A-Z, a-z, 0-9, ., _ and -, or empty",
     )
@@ -230,6 +245,7 @@ class Database:
     required when ``discovery.kind`` is ``postgres``."""
     environment: Mapping[str, str] = key(
         {},
+        effect=CHECKED,
         names=VARIABLE,
         pattern="host|port|username|password|dbname",
         allowed="host, port, username, password or dbname",

@@ -50,6 +50,14 @@ _RAISED_MINIMUMS = (
     ),
 )
 """Table, key, the values that only format 1 allowed, what they count as, and why."""
+_STORED_ONLY_IF_SET = (
+    ("adopt", "retired_secrets"),
+    ("environment", "force_changes"),
+    ("notifications", "topic"),
+    ("service", "extra_health_port"),
+    ("service", "retired_secrets"),
+)
+"""The 0.4.0 CLI rejects a stored configuration that has any of these keys."""
 _FUNCTION_VARIABLES_BYTES = 4096
 """Lambda quotas, "Function environment variables"."""
 
@@ -106,8 +114,9 @@ def as_stored(configuration: Configuration) -> str:
             del options[name]  # 0.4.0 would refuse it
     del tables["rehearsal"], tables["database"]["ca_file"]
     del tables["names"]["by_region"]  # 0.4.0 would refuse it; the functions' variables have it
-    if not configuration.notifications.topic:
-        del tables["notifications"]["topic"]  # 0.4.0 would refuse it
+    for table, name in _STORED_ONLY_IF_SET:
+        if not tables[table][name]:
+            del tables[table][name]
     for check in tables["checks"]:
         for name in ("when", "command"):
             if not check[name]:  # the 0.4.0 CLI rejects a stored configuration with an unknown key

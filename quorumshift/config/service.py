@@ -11,10 +11,14 @@ from typing import TYPE_CHECKING
 from quorumshift.config import choices
 from quorumshift.config.keys import (
     ARCHITECTURES,
+    CHECKED,
     COMMAND,
+    FIXED,
+    NEXT_DEPLOYMENT,
     OPTIONAL_PATH,
     PATH,
     PORT,
+    SAFE,
     VARIABLE,
     key,
     keyword,
@@ -79,87 +83,105 @@ _COUNTS = f"3, 5, 7 or 9, or 2 to {MOST_NODES} for a declared server"
 class Service:
     """``[service]``: the ECS service and its task definition."""
 
-    name: str = key(**_NAME)
+    name: str = key(effect=FIXED, **_NAME)
     """The prefix for the names of the resources that quorumshift creates, such as the
     ``<name>-service`` stack, the ``<name>-deploy`` state machine and the ``<name>-observe`` Lambda
     function."""
     container: str = key(
         "app",
+        effect=FIXED,
         pattern=r"[A-Za-z0-9_-]{1,255}",
         allowed="up to 255 characters from A-Z, a-z, 0-9, _ and -",
     )
     """The name of the container whose image you deploy. In an adopted service, the load balancer
     can target a different container, such as a proxy."""
-    port: int = key(8080, **PORT)
+    port: int = key(8080, effect=FIXED, **PORT)
     """The port on which each task serves clients. The load balancer forwards traffic to this
     port."""
-    health_path: str = key("/health", **PATH)
+    health_path: str = key("/health", effect=CHECKED, **PATH)
     """The health check path, which must return 2xx when the task can accept traffic. The result
     must not depend on the cluster having a quorum, or on this node being the leader. Unless you set
     ``health_command``, the ECS container health check also requests this path, using ``curl``
     inside the container."""
-    health_command: tuple[str, ...] = keyword((), **COMMAND)
+    health_command: tuple[str, ...] = keyword((), effect=NEXT_DEPLOYMENT, **COMMAND)
     """The container health check command, for an image that has no shell or no ``curl``. For
     example, ``["/app/server", "health"]``. The command must succeed even when the cluster has no
     quorum."""
-    health_port: int = key(0, least=0, most=65535)
+    health_port: int = key(0, effect=CHECKED, least=0, most=65535)
     """The port that serves ``health_path``. If it's 0, ``port`` is used."""
-    trial_path: str = key("", **OPTIONAL_PATH)
+    extra_health_port: int = keyword(0, effect=CHECKED, least=0, most=65535)
+    """A second port to open for health checks while you change ``health_port``."""
+    trial_path: str = key("", effect=SAFE, **OPTIONAL_PATH)
     """The path that a lifecycle hook requests to test the new (green) tasks. It must return 2xx on
     ``port``. If you omit it, the hook uses ``health_path`` when that's served on ``port``, and
     otherwise tests only ``websocket_path``. With ``load_balancer.grpc``, specify a method that
     returns OK for an empty message, such as ``/orders.Orders/Ping``, or omit the key to use the
     standard gRPC health check if the server implements it."""
-    websocket_path: str = key("", **OPTIONAL_PATH)
+    websocket_path: str = key("", effect=SAFE, **OPTIONAL_PATH)
     """The path on which a lifecycle hook opens a WebSocket to test the green tasks. Omit it if your
     service doesn't use WebSockets."""
-    desired_count: int = key(3, least=1, most=MOST_NODES, allowed=_COUNTS)
+    desired_count: int = key(3, effect=CHECKED, least=1, most=MOST_NODES, allowed=_COUNTS)
     """The number of tasks. If the nodes run in several ECS services, this is the total."""
-    cpu: int = key(256, least=256, most=16384)
+    cpu: int = key(256, effect=NEXT_DEPLOYMENT, least=256, most=16384)
     """The CPU units for each task, where 1,024 units are one vCPU. It must be a task size that
     Fargate supports."""
-    memory: int = key(512, least=512, most=122880)
+    memory: int = key(512, effect=NEXT_DEPLOYMENT, least=512, most=122880)
     """The memory for each task, in MiB. Fargate must support the combination of ``cpu`` and
     ``memory``."""
-    disk_gib: int = keyword(INCLUDED_DISK_GIB, least=INCLUDED_DISK_GIB, most=200)
+    disk_gib: int = keyword(
+        INCLUDED_DISK_GIB, effect=NEXT_DEPLOYMENT, least=INCLUDED_DISK_GIB, most=200
+    )
     """The ephemeral storage for each task, in GiB. The container image uses part of this space."""
-    architecture: str = keyword(ARCHITECTURES[0], **one_of(ARCHITECTURES))
+    architecture: str = keyword(ARCHITECTURES[0], effect=NEXT_DEPLOYMENT, **one_of(ARCHITECTURES))
     """The CPU architecture of the tasks, and of the CodeBuild environment that builds their
     image."""
-    command: tuple[str, ...] = keyword((), **COMMAND)
+    command: tuple[str, ...] = keyword((), effect=NEXT_DEPLOYMENT, **COMMAND)
     """Overrides the image's ``CMD``, but not its ``ENTRYPOINT``."""
-    image_tag: str = key("v1", pattern=r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", allowed="an image tag")
+    image_tag: str = key(
+        "v1",
+        effect=NEXT_DEPLOYMENT,
+        pattern=r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}",
+        allowed="an image tag",
+    )
     """The image tag that the service starts with. If you change it and update the stacks, the next
     ``quorumshift deploy --apply-settings`` deploys that image."""
-    stop_timeout_seconds: int = key(DEPARTURE_SECONDS, least=DEPARTURE_SECONDS, most=120)
+    stop_timeout_seconds: int = key(
+        DEPARTURE_SECONDS, effect=NEXT_DEPLOYMENT, least=DEPARTURE_SECONDS, most=120
+    )
     """How long ECS waits between SIGTERM and SIGKILL. This is how long quorumshift has to remove a
     stopping task from the cluster's voters. Set it to 120 on Fargate Spot."""
-    health_grace_seconds: int = key(60, least=0, most=3600)
+    health_grace_seconds: int = key(60, effect=CHECKED, least=0, most=3600)
     """The health check grace period, during which ECS ignores a new task's failed health checks."""
-    environment: Mapping[str, str] = key({}, names=_PLAIN_VARIABLE, verbatim=True)
+    environment: Mapping[str, str] = key(
+        {}, effect=NEXT_DEPLOYMENT, names=_PLAIN_VARIABLE, verbatim=True
+    )
     """The container's plain-text environment variables, for example ``{LOG_LEVEL = "info"}``.
     Anyone who can view the task definition can read them, so quorumshift rejects variables that
     look like secrets, such as ``DB_PASSWORD`` or ``API_TOKEN``."""
     not_secret: tuple[str, ...] = keyword(
-        (), pattern=r"[^=]+", allowed="an environment variable name"
+        (), effect=SAFE, pattern=r"[^=]+", allowed="an environment variable name"
     )
     """The variables in ``environment`` or ``build.args`` to accept even though they look like
     secrets."""
-    secrets: Mapping[str, str] = key({}, names=VARIABLE, **_NAME)
+    secrets: Mapping[str, str] = key({}, effect=CHECKED, names=VARIABLE, **_NAME)
     """Secrets for the stack to generate, as a map from environment variable to secret name. For
     example, ``{JWT_SECRET = "jwt"}`` creates the secret ``<name>/jwt`` and passes it to the
     container as ``JWT_SECRET``. For existing secrets, use ``adopt.secrets``."""
+    retired_secrets: Mapping[str, str] = keyword({}, effect=CHECKED, names=VARIABLE, **_NAME)
+    """Entries that you've moved out of ``secrets``. New revisions don't get these secrets, but the
+    stack keeps them so that older revisions can still start."""
     kms_key_variable: str = keyword(
-        "", pattern=f"|{VARIABLE}", allowed="an environment variable name, or empty"
+        "", effect=CHECKED, pattern=f"|{VARIABLE}", allowed="an environment variable name, or empty"
     )
     """If you set this, the stack creates a KMS key that the tasks can use, and passes its ARN in
-    the environment variable with this name. The KMS key is retained when you delete the stack."""
+    the environment variable with this name. The KMS key is retained when you delete the stack. You
+    can't remove this setting once it has been deployed."""
     capacity_providers: Mapping[str, int] = key(
-        {"FARGATE": 1}, names="FARGATE|FARGATE_SPOT", least=0, most=1000
+        {"FARGATE": 1}, effect=CHECKED, names="FARGATE|FARGATE_SPOT", least=0, most=1000
     )
     """The weights in the capacity provider strategy, for example
     ``{FARGATE = 1, FARGATE_SPOT = 3}``. Only these two providers are supported."""
-    on_demand_base: int = key(0, least=0, most=9)
+    on_demand_base: int = key(0, effect=CHECKED, least=0, most=9)
     """The number of tasks that run on ``FARGATE`` before the weights apply, if you use
     ``FARGATE_SPOT``. These tasks are preferred as voters. AWS can reclaim all Spot tasks at once,
     so set this to at least the number of voters."""
@@ -181,6 +203,16 @@ class Service:
         return self.health_port or self.port, self.health_path
 
     @property
+    def open_ports(self) -> set[int]:
+        """The ports on which the load balancer and the lifecycle hooks can reach a task."""
+        return {self.port, self.health_port, self.extra_health_port} - {0}
+
+    @property
+    def generated_secrets(self) -> dict[str, str]:
+        """The name of each secret that the stack owns, by environment variable."""
+        return {**self.secrets, **self.retired_secrets}
+
+    @property
     def health_url(self) -> str:
         """The health check's URL without the task's address: ``:8080/health``."""
         port, path = self.health
@@ -200,6 +232,7 @@ class Environment:
 
     name: str = key(
         "prod",
+        effect=CHECKED,
         pattern=r"[A-Za-z0-9]([A-Za-z0-9 _.:/=+@-]{0,254}[A-Za-z0-9])?",
         allowed="a name such as prod, staging or dev-2",
     )
@@ -209,19 +242,21 @@ class Environment:
     only if its name contains the word ``staging``, ``stage``, ``dev``, ``development``, ``test``,
     ``qa`` or ``sandbox``, and doesn't contain the word ``prod``, ``production``, ``prd`` or
     ``live``."""
-    nat_gateways: int = key(0, least=0, most=3)
+    nat_gateways: int = key(0, effect=SAFE, least=0, most=3)
     """The number of NAT gateways, if the stacks create the VPC. If it's 0, a protected environment
     gets one per Availability Zone, and any other environment gets one in total. Each gateway costs
-    about $33 a month."""
+    about $33 a month. A change interrupts outbound connections, and changes their public
+    addresses."""
     vpc_range: str = keyword(
         "10.0.0.0/16",
+        effect=FIXED,
         pattern=r"(\d{1,3}\.){3}\d{1,3}/(1[6-9]|2[0-4])",
         allowed="an IPv4 CIDR block between /16 and /24",
     )
-    """The CIDR block, if the stacks create the VPC. Choose it before you create the stacks, because
-    changing it replaces the VPC."""
+    """The CIDR block, if the stacks create the VPC."""
     permissions_boundary: str = keyword(
         "",
+        effect=FIXED,
         pattern=r"|([\w+=,.@-]+/)*[\w+=,.@-]{1,128}",
         allowed="the name of an IAM policy, or empty",
     )
@@ -229,6 +264,7 @@ class Environment:
     if it has one, for example ``platform/boundary``."""
     tags: Mapping[str, str] = keyword(
         {},
+        effect=CHECKED,
         names=r"(?![Aa][Ww][Ss]:|service$|environment$)[\w .:/=+@-]{1,128}",
         pattern=r"[\w .:/=+@-]{0,256}",
         allowed="letters, digits, spaces and _.:/=+@-",
@@ -238,6 +274,7 @@ class Environment:
     your keys differs from these only in case, such as ``Environment``, your tag is used instead."""
     cloudformation_role: str = keyword(
         "",
+        effect=SAFE,
         pattern=r"|arn:aws[a-z-]*:iam::\d{12}:role/[\w+=,.@/-]{1,512}",
         allowed="an IAM role ARN, or empty",
     )
@@ -245,11 +282,22 @@ class Environment:
     omit it, CloudFormation uses your credentials."""
     upload_key: str = keyword(
         "",
+        effect=SAFE,
         pattern=r"|arn:aws[a-z-]*:kms:[a-z0-9-]+:\d{12}:key/[\w-]{1,64}",
         allowed="the ARN of a KMS key, or empty",
     )
     """The KMS key that encrypts the packages that ``install`` uploads to S3. If you omit it,
     they're encrypted with S3 managed keys (SSE-S3)."""
+
+    force_changes: tuple[str, ...] = keyword(
+        (),
+        effect=CHECKED,
+        pattern=r"[a-z_]+(\.[a-z_]+)+",
+        allowed="a key such as adopt.private_subnets",
+    )
+    """Fixed keys or connection settings to change even though the stacks would refuse. An entry
+    counts only for the update that adds or removes it. **A forced change can stop every task and
+    lose its data.** See docs/reference/changes.md."""
 
     def gateways(self, zones: int) -> int:
         """Return the number of NAT gateways.
@@ -271,21 +319,21 @@ class Scaling:
     """``[scaling]``: ECS service auto scaling, with target tracking policies for CPU and memory.
     Scaling is suspended during a deployment."""
 
-    enabled: bool = key(False)
+    enabled: bool = key(False, effect=SAFE)
     """Turns on auto scaling."""
-    minimum: int = key(3, least=3, most=9)
+    minimum: int = key(3, effect=SAFE, least=3, most=9)
     """The minimum number of tasks. It can't be higher than ``service.desired_count``."""
-    maximum: int = key(9, least=3, most=9)
+    maximum: int = key(9, effect=SAFE, least=3, most=9)
     """The maximum number of tasks. It can't be lower than ``service.desired_count``."""
-    cpu_percent: int = key(70, least=10, most=95)
+    cpu_percent: int = key(70, effect=SAFE, least=10, most=95)
     """The target for average CPU utilization."""
-    memory_percent: int = key(80, least=10, most=95)
+    memory_percent: int = key(80, effect=SAFE, least=10, most=95)
     """The target for average memory utilization."""
-    out_seconds: int = key(60, least=0, most=3600)
+    out_seconds: int = key(60, effect=SAFE, least=0, most=3600)
     """The scale-out cooldown period."""
-    in_seconds: int = key(300, least=0, most=3600)
+    in_seconds: int = key(300, effect=SAFE, least=0, most=3600)
     """The scale-in cooldown period."""
-    alarms_via_service: bool = keyword(True)
+    alarms_via_service: bool = keyword(True, effect=SAFE)
     """To suspend scaling, the Lambda functions need permission to write CloudWatch alarms. By
     default, that permission applies only to calls made through Application Auto Scaling. Set this
     to ``false`` to allow direct calls too, if a deployment fails with
@@ -298,25 +346,28 @@ class Cluster:
     table requires the ``rolling`` engine."""
 
     services: tuple[str, ...] = key(
-        (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="an ECS service name, not an ARN"
+        (), effect=SAFE, pattern=r"[A-Za-z0-9_-]{1,255}", allowed="an ECS service name, not an ARN"
     )
     """The ECS services, if each node has its own, for example ``["node-1", "node-2", "node-3"]``.
     They must all be in the ECS cluster ``names.cluster``. For a declared server, each service can
     run several nodes. Omit this key if ``names.service`` runs all the nodes."""
     other_containers: tuple[str, ...] = keyword(
         (),
+        effect=SAFE,
         pattern=r"[A-Za-z0-9_-]{1,255}",
         allowed="up to 255 characters from A-Z, a-z, 0-9, _ and -",
     )
     """Additional names for the container that runs the server. Set this key if the container isn't
     named ``service.container`` in every service."""
-    membership: str = key("", pattern="|managed|static", allowed="managed or static, or empty")
+    membership: str = key(
+        "", effect=SAFE, pattern="|managed|static", allowed="managed or static, or empty"
+    )
     """How a replacement task joins the cluster. With ``managed``, it joins as a new member, and the
     guard removes the old member. With ``static``, it rejoins with the same member ID, and the guard
     never changes the member list. The default is ``static`` if ``raft.dialect`` is ``declared``, or
     if you set ``services`` without ``raft.bootstrap_port``. Otherwise, it's ``managed``. That
     includes clusters that use the launcher, because it requires ``raft.bootstrap_port``."""
-    may_scale_to_zero: bool = keyword(False)
+    may_scale_to_zero: bool = keyword(False, effect=SAFE)
     """Lets you shut down a test cluster. When every service's desired count is 0, the guard
     releases all locks, and later accepts a cluster that starts with no data. **Any data that isn't
     on a persistent volume is lost.**"""
@@ -326,7 +377,7 @@ class Cluster:
 class Rehearsal:
     """``[rehearsal]``: settings that only ``quorumshift rehearse`` uses."""
 
-    command: tuple[str, ...] = key((), **COMMAND)
+    command: tuple[str, ...] = key((), effect=SAFE, **COMMAND)
     """The command that a rehearsal runs on your machine for each simulated task, for example
     ``["python", "server.py"]``."""
 
@@ -336,29 +387,30 @@ class GivenNames:
     """``[names]``: overrides for resource names, typically to match resources that you already
     have. Each name defaults to ``service.name`` unless noted."""
 
-    service: str = key("", **_GIVEN_NAME)
+    service: str = key("", effect=FIXED, **_GIVEN_NAME)
     """The name of the ECS service."""
-    cluster: str = key("", **_GIVEN_NAME)
+    cluster: str = key("", effect=FIXED, **_GIVEN_NAME)
     """The name of the ECS cluster. The default is ``<name>-cluster``."""
-    family: str = key("", **_GIVEN_NAME)
+    family: str = key("", effect=FIXED, **_GIVEN_NAME)
     """The task definition family."""
-    application: str = key("", **_IN_CODEDEPLOY)
+    application: str = key("", effect=FIXED, **_IN_CODEDEPLOY)
     """The name of the CodeDeploy application."""
-    deployment_group: str = key("", **_IN_CODEDEPLOY)
+    deployment_group: str = key("", effect=FIXED, **_IN_CODEDEPLOY)
     """The name of the CodeDeploy deployment group."""
     repository: str = key(
         "",
+        effect=CHECKED,
         pattern=r"|[a-z0-9]+([._/-][a-z0-9]+){0,100}",
         allowed="the name of an ECR repository, or empty",
     )
     """The name of the ECR repository, without the registry's hostname."""
-    topic: str = key("", **_GIVEN_NAME)
+    topic: str = key("", effect=FIXED, **_GIVEN_NAME)
     """The name of the SNS topic that the stacks create. The default is ``<name>-deployments``."""
-    by_guard: bool = keyword(False)
+    by_guard: bool = keyword(False, effect=FIXED)
     """Names the guard's DynamoDB tables, evidence log and metrics after ``service.name`` instead of
     the ECS service. This avoids a conflict when two ECS clusters have a service with the same name.
     You can't change it while the guard is installed."""
-    by_region: bool = keyword(False)
+    by_region: bool = keyword(False, effect=SAFE)
     """Appends the region to the names of the CloudWatch dashboard and the IAM role for GitHub,
     because those names are global within an account. ``init`` sets this key. ``install`` doesn't
     let you change it later, because CloudFormation would have to replace both resources."""
@@ -382,6 +434,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     _check_commands(configuration, origin)
     _check_variables(configuration, origin)
     _check_task_definition(configuration, origin)
+    _check_generated_secrets(configuration, origin)
     _check_names(configuration, origin)
     _check_vpc_range(configuration, origin)
     check_tags(configuration, origin)
@@ -520,15 +573,30 @@ def _check_task_definition(configuration: Configuration, origin: Origin) -> None
             f"definition is limited to {_TASK_DEFINITION_BYTES:,}. Move long values into the "
             "image or a secret",
         )
-    if (count := len(service.secrets)) > _MOST_SECRETS:
+
+
+def _check_generated_secrets(configuration: Configuration, origin: Origin) -> None:
+    if configuration.adopt.service:
+        return
+    service = configuration.service
+    for variable, name in service.retired_secrets.items():
+        if variable in service.secrets:
+            origin.refuse(
+                f"service.retired_secrets.{variable}",
+                "is also set in [service.secrets]. Remove one of the two. To switch the variable "
+                f'to a new generated secret, add "{configuration.names.secret(name)}" to '
+                "adopt.retired_secrets instead",
+            )
+    if (count := len(service.generated_secrets)) > _MOST_SECRETS:
         origin.refuse(
             "service.secrets", f"can have at most {_MOST_SECRETS} entries, but has {count:,}"
         )
     owners: dict[str, str] = {}
-    for variable, secret in service.secrets.items():
+    for variable, secret in service.generated_secrets.items():
         if (other := owners.setdefault(secret, variable)) != variable:
+            table = "secrets" if variable in service.secrets else "retired_secrets"
             origin.refuse(
-                f"service.secrets.{variable}",
+                f"service.{table}.{variable}",
                 f'must differ from {other}, because both would generate the secret "{secret}"',
             )
 

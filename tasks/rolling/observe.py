@@ -19,8 +19,10 @@ from quorumshift.domain.observing import REFUSAL
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
 from quorumshift.guard.decisions.identity import recognised
+from quorumshift.guard.decisions.revisions import previous
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import Status
+from quorumshift.names import REVISIONS_IN_USE
 from tasks.observe import handler as observe
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -35,6 +37,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     fleet = deployments().fleet
+    if REVISIONS_IN_USE in event:
+        services = fleet.survey()
+        # The guard stores its own rollback target, which the deployment history may not show.
+        target = previous(deployments().known(services), services)
+        revisions = observe(event, context)[REVISIONS_IN_USE]
+        return {REVISIONS_IN_USE: [*revisions, target] if target else revisions}
     if ACTIVITY_SINCE in event:
         if app.settings.observe_only:
             return {"refusal": REFUSAL}

@@ -35,7 +35,7 @@ CERTIFICATE = arn("acm", "certificate/12345678-1234-1234-1234-123456789012")
 FUNCTION = arn("lambda", "function:smoke:live")
 
 EXAMPLES = {
-    r"service\.(name|secrets)": (["a1", "a" * 25], ["a", "7up", "a" * 26]),
+    r"service\.(name|secrets|retired_secrets)": (["a1", "a" * 25], ["a", "7up", "a" * 26]),
     r"service\.container|cluster\.other_containers": (
         ["a", "App_Container-2", "a" * 255],
         ["a.b", "a" * 256],
@@ -72,6 +72,8 @@ EXAMPLES = {
     r".*target_group": ([GROUP], [BALANCER]),
     r".*roles?": ([arn("iam", "role/team/orders", "")], [arn("iam", "user/ada", "")]),
     r"service\.kms_key_variable": (["SEAL_KEY"], ["A=b"]),
+    r"adopt\.retired_secrets": (["orders/db", SECRET], ["db#password"]),
+    r"environment\.force_changes": (["raft.tls", "raft.vault.role"], ["raft", "raft.*"]),
     r"adopt\.secrets": (["db", "db#password", f"{SECRET}#password"], ["db#"]),
     r"names\.(?!repository|by_guard|by_region).*": (["Shop_Orders-2"], ["shop/orders", "a" * 101]),
     r"names\.repository": (["shop/orders"], ["Orders", "orders:v1"]),

@@ -11,7 +11,7 @@ import pytest
 
 from quorumshift import registry
 from quorumshift.config import Configuration, Deployment, Raft, Service, checked, load
-from quorumshift.config.keys import OPTIONAL_SECRET, OwnKeys, key, keyword, one_of
+from quorumshift.config.keys import FIXED, OPTIONAL_SECRET, OwnKeys, key, keyword, one_of
 from quorumshift.config.reading import load_raft
 from quorumshift.config.settings import RESOURCES, Settings
 from quorumshift.domain.cluster.policy import Capabilities
@@ -29,7 +29,7 @@ TOYS = TOY + '[deployment]\nengine = "toy"\ntoy.pause = 1.5\n'
 class Groups:
     """``[raft.toy]``: the toy's groups."""
 
-    size: str = key("small", **one_of(("small", "medium", "large")))
+    size: str = key("small", effect=FIXED, **one_of(("small", "medium", "large")))
     """How big they are."""
     weights: Mapping[str, int] = keyword({"a": 1})
     """Group → weight."""
@@ -77,7 +77,9 @@ def test_the_tables_and_defaults_of_a_new_server_kind_and_engine_reach_the_funct
 
 def test_the_tables_of_a_new_server_kind_and_engine_are_in_the_reference_page():
     page = reference.configuration()
-    assert '- `size` (default `"small"`; small, medium or large): How big they are.' in page
+    assert (
+        '- `size` (default `"small"`; small, medium or large; *fixed*): How big they are.' in page
+    )
     assert page.index("## `[deployment]`") < page.index("## `[deployment.toy]`")
 
 

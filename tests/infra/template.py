@@ -65,7 +65,7 @@ class Template:
     def deploying_functions(self) -> dict[str, dict[str, Any]]:
         """Logical id → properties, of all functions but those that only CloudFormation calls."""
         found = self.of("AWS::Lambda::Function").items()
-        custom = ("LoadBalancingGuard", "KeepRevision")
+        custom = ("LoadBalancingGuard", "KeepRevision", "UpdateCheck")
         return {name: one for name, one in found if not any(part in name for part in custom)}
 
     def one(self, kind: str) -> dict[str, Any]:

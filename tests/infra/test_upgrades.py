@@ -29,7 +29,8 @@ def test_the_guard_knows_the_listeners_as_aws_describes_them(snaketron):
     tests/releases/test_listener_guard.py cannot have."""
     listeners = snaketron.of("AWS::ElasticLoadBalancingV2::Listener").values()
     weighted = [one for one in listeners if one["DefaultActions"][0]["Type"] == "forward"]
-    guard = snaketron.one("AWS::CloudFormation::CustomResource")
+    custom = snaketron.of("AWS::CloudFormation::CustomResource").values()
+    (guard,) = (resource for resource in custom if "Routes" in resource)
     assert guard["Routes"] == [
         route_name(one["Port"], one["Certificates"][0]["CertificateArn"], one["SslPolicy"])
         for one in weighted

@@ -13,7 +13,6 @@ import itertools
 import json
 import os
 import re
-import typing
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -22,9 +21,9 @@ from infra.permissions.actions import WITHOUT_RESOURCE
 from quorumshift.cli.commands.manual import pages, resolve
 from quorumshift.cli.errors import code_of
 from quorumshift.cli.main import parser
-from quorumshift.config import Configuration
+from quorumshift.config.effects import list_tables
 from quorumshift.config.keys import PORT, KeyRule, keys_of, rule_of
-from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, SELECTORS, rooms, sections
+from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, rooms
 from quorumshift.doctor.diagnose import all_queries
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import ExecutionResult
@@ -177,18 +176,10 @@ def _keys(table: str, kind: type[Any]) -> Iterator[str]:
     meanings = (docstrings(Policy) if table == "raft" else {}) | docstrings(kind)
     for field in keys_of(kind).values():
         assert field.name in meanings, f"{table}.{field.name} needs a docstring below it"
-        form = "; ".join(filter(None, (_default(field), _allowed(rule_of(field)))))
+        effect = f"*{field.metadata['effect']}*"
+        form = "; ".join(filter(None, (_default(field), _allowed(rule_of(field)), effect)))
         meaning = _markdown(meanings[field.name]).replace(r"\*\*", "**")  # keep warnings bold
-        yield f"- `{field.name}`{f' ({form})' if form else ''}: {meaning}"
-
-
-def _tables() -> Iterator[tuple[str, type[Any]]]:
-    """Yield each table, and after it those of its server kinds or engines."""
-    for table, (_, hint) in sections(Configuration).items():
-        yield table, next(iter(typing.get_args(hint)), hint)  # a tuple, for a table that repeats
-        for name, own in rooms(table).items() if table in SELECTORS else ():
-            if own.table:
-                yield f"{table}.{name}", own.table
+        yield f"- `{field.name}` ({form}): {meaning}"
 
 
 def _keys_of_a_guard() -> str:
@@ -210,7 +201,7 @@ def _keys_of_a_guard() -> str:
 def configuration() -> str:
     """docs/reference/configuration.md."""
     parts = []
-    for table, kind in _tables():
+    for table, kind in list_tables():
         heading, _, about = _markdown(inspect.getdoc(kind) or "").partition(": ")
         parts += [f"## {heading}", about[:1].upper() + about[1:], "\n".join(_keys(table, kind))]
     return _page(
@@ -225,6 +216,9 @@ def configuration() -> str:
         "the key is empty or unset by default. For a list or a table, the allowed values apply to "
         "each item. `<name>` stands for your `service.name`, *the stacks* are quorumshift's "
         "CloudFormation stacks, and a *secret* is a secret in AWS Secrets Manager.",
+        "The last item in the parentheses is the [effect of editing the key](changes.md) while the "
+        "service is running: *safe* at once, applied by the *next deployment*, *checked* against "
+        "the serving tasks, or *fixed* at creation.",
         "Whitespace around a value is ignored, and predefined values such as `rolling` aren't "
         "case-sensitive. The container's environment variables and commands are passed on exactly "
         "as you write them, and can total 64 KiB. Any other value can have up to "

@@ -198,7 +198,7 @@ def test_every_handler_module_belongs_to_a_state_a_hook_or_a_standalone_function
         module(name)
         for name in (*task_states(DEPLOY), *task_states(HANDOVER), *STANDALONE_FUNCTIONS)
     }
-    assert list_handler_modules(ROOT / "tasks") == states
+    assert list_handler_modules(ROOT / "tasks") == states | {"tasks.check_update"}
     assert list_handler_modules(ROOT / "tasks" / "hooks") == {module(name) for name in HOOKS}
 
 

@@ -31,7 +31,7 @@ def handler(event: Json, context: object) -> None:
     if event["RequestType"] != "Delete" and digest != known:
         try:
             elbv2 = botocore.session.get_session().create_client("elbv2")
-            refusal = _refusal(elbv2, wanted, first=event["RequestType"] == "Create")
+            refusal = find_refusal(elbv2, wanted, first=event["RequestType"] == "Create")
         except Exception as error:  # noqa: BLE001 # unknown weights must not be reset either
             refusal = (
                 f"Cannot read the listeners' target group weights: {str(error)[:500]}. Try again."
@@ -50,7 +50,7 @@ def handler(event: Json, context: object) -> None:
     urllib.request.urlopen(request, timeout=20).close()
 
 
-def _refusal(elbv2: Any, wanted: Json, *, first: bool) -> str:
+def find_refusal(elbv2: Any, wanted: Json, *, first: bool) -> str:
     """Why to refuse the update. ``first``: no guard existed, so only listeners show a change."""
     (green,) = elbv2.describe_target_groups(TargetGroupArns=[wanted["Green"]])["TargetGroups"]
     routes = [one for arn in green.get("LoadBalancerArns", ()) for one in _routes(elbv2, arn)]
@@ -86,7 +86,7 @@ def _routes(elbv2: Any, balancer: str) -> Iterator[tuple[str, Json]]:
 
 
 def _every(elbv2: Any, operation: str, key: str, **asked: str) -> Iterator[Json]:
-    for page in elbv2.get_paginator(operation).paginate(**asked):
+    for page in elbv2.get_paginator(operation_name=operation).paginate(**asked):
         yield from page[key]
 
 

@@ -39,7 +39,7 @@ _UNUSED = {
         "load_balancer.* adopt.load_balancer adopt.load_balancer_dns_name "
         "adopt.load_balancer_security_group adopt.production_listener adopt.test_listener "
         "adopt.blue_target_group adopt.green_target_group adopt.public_subnets "
-        "adopt.outgoing_addresses"
+        "adopt.outgoing_addresses service.extra_health_port"
     ),
     "there is no test traffic; [[checks]] test each new node": (
         "trial.* service.trial_path service.websocket_path"

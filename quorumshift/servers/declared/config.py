@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import OwnKeys, key, keyword
+from quorumshift.config.keys import SAFE, OwnKeys, key, keyword
 from quorumshift.servers.declared.questions import Question
 from quorumshift.servers.mapping import CHANGE, PLACEHOLDER, request_of
 
@@ -32,55 +32,57 @@ class Declaration:
     """``[raft.declared]``: the checks for a server without built-in support. If you set a key to a
     list of checks, all of them must pass. See docs/servers/any-server.md for the syntax."""
 
-    server: str = key("", pattern=r"|[a-z0-9-]{1,30}", allowed="a lowercase name, or empty")
+    server: str = key(
+        "", effect=SAFE, pattern=r"|[a-z0-9-]{1,30}", allowed="a lowercase name, or empty"
+    )
     """The preset that this table was copied from. It selects the guard's rules for that server,
     such as which upgrades are irreversible."""
-    ready: str = key("", lines=True)
+    ready: str = key("", effect=SAFE, lines=True)
     """A check that passes when this node is healthy and has caught up, for example ``/ready``."""
-    ready_container: str = key("", **_CONTAINER)
+    ready_container: str = key("", effect=SAFE, **_CONTAINER)
     """A container whose ECS health check passes when the node is ready. Set this key, ``ready``, or
     both."""
-    caught_up: str = keyword("", lines=True)
+    caught_up: str = keyword("", effect=SAFE, lines=True)
     """A check that a replacement task must pass in addition to ``ready``. The guard stops running
     this check once it has locked the task, so use it for a condition that old nodes can fail during
     an upgrade."""
-    spare: str = key("", lines=True)
+    spare: str = key("", effect=SAFE, lines=True)
     """A check that passes when the cluster can tolerate stopping this node, for example
     ``/state#/status = green``."""
-    spare_container: str = keyword("", **_CONTAINER)
+    spare_container: str = keyword("", effect=SAFE, **_CONTAINER)
     """A container whose ECS health check passes when the cluster can tolerate stopping this
     node."""
-    members: str = keyword("")
+    members: str = keyword("", effect=SAFE)
     """A query that returns a list or count of the nodes that this node sees, or its cluster ID. For
     example, ``/cluster#/uuid``."""
-    id: str = keyword("")
+    id: str = keyword("", effect=SAFE)
     """A query that returns the server's name for this node. The result replaces ``{id}`` in the
     other keys."""
-    leader: str = key("", lines=True)
+    leader: str = key("", effect=SAFE, lines=True)
     """A check that passes only on the leader. The guard replaces the leader last."""
-    leader_container: str = keyword("", **_CONTAINER)
+    leader_container: str = keyword("", effect=SAFE, **_CONTAINER)
     """A container whose ECS health check passes only on the leader."""
-    handover: str = keyword("")
+    handover: str = keyword("", effect=SAFE)
     """A request that asks the leader to step down. The node stays locked until it's no longer the
     leader."""
-    drain: str = key("")
+    drain: str = key("", effect=SAFE)
     """A request that the guard sends to a node before unlocking it, for example ``POST /drain``."""
-    drain_if: str = keyword("", lines=True)
+    drain_if: str = keyword("", effect=SAFE, lines=True)
     """A check that must pass for the guard to send the ``drain`` request."""
-    drained: str = keyword("", lines=True)
+    drained: str = keyword("", effect=SAFE, lines=True)
     """A check that passes when the node has finished draining. After sending the ``drain`` request,
     the guard keeps the node locked until this check passes."""
-    done: str = key("")
+    done: str = key("", effect=SAFE)
     """A request that undoes ``drain``. It's sent when all nodes are ready again, and whenever a
     deployment ends."""
-    done_if: str = keyword("", lines=True)
+    done_if: str = keyword("", effect=SAFE, lines=True)
     """A check that must pass for the guard to send the ``done`` request."""
     token_header: str = keyword(
-        "", pattern=r"|[A-Za-z0-9-]{1,80}", allowed="an HTTP header name, or empty"
+        "", effect=SAFE, pattern=r"|[A-Za-z0-9-]{1,80}", allowed="an HTTP header name, or empty"
     )
     """The HTTP header for the ``token`` in ``raft.secret``. If you omit this key, the token is sent
     as a bearer token in the ``Authorization`` header."""
-    empty_disk: bool = key(False)
+    empty_disk: bool = key(False, effect=SAFE)
     """Whether a node can safely restart without its data."""
 
     @property

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import OwnKeys, keyword, one_of
+from quorumshift.config.keys import SAFE, OwnKeys, keyword, one_of
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -22,14 +22,14 @@ class KafkaOptions:
     """``[raft.kafka]``: how the guard connects to brokers on ``raft.port``, and to controller-only
     nodes on ``raft.peer_port``."""
 
-    sasl_mechanism: str = keyword("SCRAM-SHA-512", **one_of(_MECHANISMS))
+    sasl_mechanism: str = keyword("SCRAM-SHA-512", effect=SAFE, **one_of(_MECHANISMS))
     """The SASL mechanism for brokers. The guard uses SASL only if ``raft.secret`` has a username
     and password."""
-    controller_sasl_mechanism: str = keyword(_SAME, **one_of((*_MECHANISMS, _SAME)))
+    controller_sasl_mechanism: str = keyword(_SAME, effect=SAFE, **one_of((*_MECHANISMS, _SAME)))
     """The SASL mechanism for controller-only nodes, if it differs from the brokers'."""
-    controller_plaintext: bool = keyword(False)
+    controller_plaintext: bool = keyword(False, effect=SAFE)
     """Whether to connect to controller-only nodes without TLS, even if ``raft.tls`` is on."""
-    empty_disk: bool = keyword(False)
+    empty_disk: bool = keyword(False, effect=SAFE)
     """Whether to allow broker-only nodes without a persistent volume. Each replacement then copies
     all of its partitions from the other brokers."""
 

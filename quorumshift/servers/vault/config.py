@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import OwnKeys, key
+from quorumshift.config.keys import CHECKED, OwnKeys, key
 
 if TYPE_CHECKING:
     from quorumshift.config.raft import Raft
@@ -20,15 +20,22 @@ class Login:
     """``[raft.vault]``: how the Lambda functions log in to Vault, using their IAM roles and Vault's
     AWS auth method."""
 
-    role: str = key("", pattern=f"|{_NAME}", allowed="a Vault role name, or empty")
+    role: str = key("", effect=CHECKED, pattern=f"|{_NAME}", allowed="a Vault role name, or empty")
     """The Vault role to log in with. If you omit it, ``raft.secret`` must contain a ``token``."""
     mount: str = key(
-        "aws", pattern=f"{_NAME}(/{_NAME})*", allowed="a path without leading or trailing slashes"
+        "aws",
+        effect=CHECKED,
+        pattern=f"{_NAME}(/{_NAME})*",
+        allowed="a path without leading or trailing slashes",
     )
     """The path at which the AWS auth method is enabled."""
-    server_id: str = key("", pattern=r"[!-~]{0,253}", allowed="a string without spaces")
+    server_id: str = key(
+        "", effect=CHECKED, pattern=r"[!-~]{0,253}", allowed="a string without spaces"
+    )
     """The auth method's ``iam_server_id_header_value``, if you've configured one."""
-    sts_region: str = key("", pattern=r"|[a-z]+(-[a-z]+)+-\d+", allowed="an AWS Region, or empty")
+    sts_region: str = key(
+        "", effect=CHECKED, pattern=r"|[a-z]+(-[a-z]+)+-\d+", allowed="an AWS Region, or empty"
+    )
     """The auth method's ``sts_region``. Omit it if Vault uses the global STS endpoint."""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import STATIC, OwnKeys, key
+from quorumshift.config.keys import SAFE, STATIC, OwnKeys, key
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -23,7 +23,7 @@ class Admin:
     """``[raft.zookeeper]``: how to reach ZooKeeper's AdminServer, which quorumshift needs only if
     you set ``raft.snapshot_days``."""
 
-    admin_port: int = key(8080, least=1, most=65535)
+    admin_port: int = key(8080, effect=SAFE, least=1, most=65535)
     """The AdminServer's port. It must match ZooKeeper's ``admin.serverPort`` setting."""
 
 

@@ -73,7 +73,9 @@ def test_every_handler_is_a_file_and_every_file_a_handler() -> None:
         for file in (ROOT / "tasks").rglob("*.py")
         if re.search(r"^(def handler\(|handler = )", file.read_text(encoding="utf-8"), re.M)
     }
-    assert files == {f"{module.replace('.', '/')}.py" for module in HANDLERS}
+    assert files == {
+        f"{module.replace('.', '/')}.py" for module in (*HANDLERS, "tasks.check_update")
+    }
 
 
 @pytest.mark.parametrize("state", FUNCTIONS)

@@ -18,15 +18,17 @@ import pytest
 from awsstage.testing.isolation import NO_ACCOUNT
 from infra.packaging.packages import DATABASE_CA, package, zip_folder
 from quorumshift.bundle import NOT_FOR_LAMBDA
+from quorumshift.config import load
+from quorumshift.config.reading import as_stored
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import module
 from quorumshift.wiring import Wiring
 from quorumshift_rehearsal.database.authority import ca_file
 from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
-from tests.synthesized import ROOT
+from tests.synthesized import ROOT, SHIPPED
 
-MOST_BYTES = 3_000_000
+MOST_BYTES = 3_100_000
 ISOLATED = """
 import sys
 package, allowed, code = sys.argv[1:]
@@ -81,6 +83,17 @@ def test_every_handler_imports_from_the_zip_and_loads_no_library(zipped: Path) -
     usual = {module(name) for name in HANDLERS.values()} & HANDLERS.keys()
     for modules, allowed in ((usual, ()), (HANDLERS.keys() - usual, BOTOCORE)):
         run_from(zipped, "\n".join(f"from {one} import handler" for one in modules), allowed)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("file", SHIPPED, ids=lambda file: file.parent.name)
+def test_the_update_check_reads_any_configuration_without_a_layer(zipped, file):
+    code = f"""
+import tasks.check_update
+from quorumshift.updates.requests import read_checked_keys
+assert read_checked_keys({as_stored(load(file))!r}).layout
+"""
+    run_from(zipped, code, BOTOCORE)
 
 
 @pytest.mark.slow
@@ -157,7 +170,7 @@ def test_all_functions_are_deployed_from_the_zip(cloud_assembly: Path, zipped: P
         for resource in document["Resources"].values()
         if resource["Type"] == "AWS::Lambda::Function"
     ]
-    assert keys == [keys[0]] * len(FUNCTIONS)
+    assert keys == [keys[0]] * (len(FUNCTIONS) + 1)  # and the update check
     assert filecmp.cmp(cloud_assembly / assets[keys[0]]["source"]["path"], zipped, shallow=False)
 
 

@@ -337,7 +337,8 @@ class EcsTaskDefinitions:
             f"{names}); correct the container name in the configuration file"
         )
 
-    def _previous(self) -> str:
+    def find_previous_number(self) -> int | None:
+        """The number of the revision that served before the live one, if the history shows one."""
         live = revision_number(arn := self.live())
         found = previous(live, self._deployed(), self.serving_digest(arn))
         # Rolling back from a stack update's copy to its original would change nothing.
@@ -347,7 +348,12 @@ class EcsTaskDefinitions:
                 (one for one in served_before if one and self.original_number(one) != original),
                 None,
             )
+        return found
+
+    def _previous(self) -> str:
+        found = self.find_previous_number()
         if found is None:
+            live = revision_number(self.live())
             # A newer one than what serves was never deployed, or was rolled back.
             older = [name for name in self._newest(live) if revision_number(name) < live]
             raise InvalidRequest(

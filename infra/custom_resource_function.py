@@ -1,4 +1,4 @@
-"""Creates the Lambda function of a custom resource whose code is inline in the template."""
+"""Creates the Lambda function of a custom resource, with its role and log group."""
 
 from __future__ import annotations
 
@@ -31,7 +31,32 @@ def create_inline_function(
 ) -> lambda_.Function:
     """Create a function from a module in ``quorumshift/adapters/aws``, and name it after that."""
     code = bundle.sources() / "quorumshift" / "adapters" / "aws" / f"{module}.py"
-    name = f"{names.root}-{module.replace('_', '-')}"
+    return create_function(
+        scope,
+        names,
+        f"{names.root}-{module.replace('_', '-')}",
+        code=lambda_.Code.from_inline(code.read_text(encoding="utf-8")),
+        handler="index.handler",
+        seconds=_SECONDS,
+        description=description,
+        role_description=role_description,
+        statements=statements,
+    )
+
+
+def create_function(
+    scope: Construct,
+    names: Names,
+    name: str,
+    *,
+    code: lambda_.Code,
+    handler: str,
+    seconds: int,
+    description: str,
+    role_description: str,
+    statements: Iterable[dict[str, Any]],
+) -> lambda_.Function:
+    """Create a function outside the VPC, so that it can always respond to CloudFormation."""
     group = f"/aws/lambda/{name}"
     streams = Arns(Stack.of(scope), names).log_streams(group)
     function = lambda_.Function(
@@ -40,9 +65,9 @@ def create_inline_function(
         function_name=name,
         description=description,
         runtime=lambda_.Runtime.PYTHON_3_12,
-        code=lambda_.Code.from_inline(code.read_text(encoding="utf-8")),
-        handler="index.handler",
-        timeout=Duration.seconds(_SECONDS),
+        code=code,
+        handler=handler,
+        timeout=Duration.seconds(seconds),
         memory_size=256,
         log_group=logs.LogGroup(
             scope,

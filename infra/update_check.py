@@ -1,0 +1,102 @@
+"""Lets a stack refuse an update that would harm the running service. See ``quorumshift.updates``.
+
+Each stack has its own copy of the function, because the stacks are upgraded and deleted one at a
+time, and which of them exist depends on what is adopted.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+from typing import Any
+
+from aws_cdk import Aws, CfnResource, Stack
+from aws_cdk import aws_lambda as lambda_
+from constructs import Construct
+
+from infra.custom_resource_function import create_function
+from infra.packaging.packages import Artifacts
+from infra.permissions.grants import Arns, allow
+from quorumshift.config import Configuration
+from quorumshift.config.effects import select_checked_keys
+from quorumshift.config.reading import as_stored
+from quorumshift.files import read_certificates
+from quorumshift.states import OBSERVE
+
+_SECONDS = 290
+_RESPONSE_SECONDS = 1200
+"""Lambda tries a function that crashes three times."""
+_BALANCER_READS = (
+    "DescribeListeners",
+    "DescribeRules",
+    "DescribeTargetGroups",
+    "DescribeTargetHealth",
+)
+
+
+class UpdateCheck(Construct):
+    """A custom resource that CloudFormation updates before anything else in the stack. Create it
+    after the stack's other resources."""
+
+    def __init__(self, stack: Stack, configuration: Configuration, artifacts: Artifacts) -> None:
+        others = stack.node.children
+        part = stack.node.id.rpartition("-")[2]
+        super().__init__(stack, f"{part.title()}UpdateCheck")
+        self._configuration = configuration
+        self._keys = select_checked_keys(as_stored(configuration))
+        names = configuration.names
+        self._function = create_function(
+            self,
+            names,
+            f"{names.root}-check-{part}-update",
+            code=lambda_.Code.from_asset(str(artifacts.code)),
+            handler="tasks.check_update.handler",
+            seconds=_SECONDS,
+            # The function is idle for months. The digest forces an update, which reactivates it.
+            description=f"Refuses stack updates that would harm the tasks ({_digest(self._keys)})",
+            role_description="reads the running service",
+            statements=_list_statements(Arns(stack, names), configuration),
+        )
+        check = self._add_check("edit")
+        for construct in others:
+            construct.node.add_dependency(check)
+
+    def add_connection_check(self) -> None:
+        """Also test the functions' new connection settings, once ``Observe`` has them."""
+        file = self._configuration.registry.certificates
+        certificates = read_certificates(Path(file)) if file else ""
+        observe = Stack.of(self).node.find_child("Functions").node.find_child(OBSERVE)
+        self._add_check("connection", DatabaseCa=_digest(certificates)).node.add_dependency(observe)
+
+    def _add_check(self, check: str, **properties: str) -> CfnResource:
+        return CfnResource(
+            self,
+            check.title(),
+            type="AWS::CloudFormation::CustomResource",
+            properties={
+                "ServiceToken": self._function.function_arn,
+                "ServiceTimeout": _RESPONSE_SECONDS,
+                "Check": check,
+                "Configuration": self._keys,
+                **properties,
+            },
+        )
+
+
+def _list_statements(arns: Arns, configuration: Configuration) -> list[dict[str, Any]]:
+    deployment_stack = arns.of("cloudformation", "stack", f"{arns.names.stack}/*")
+    statements = [
+        allow("cloudformation:DescribeStacks", Aws.STACK_ID),
+        allow("cloudformation:GetTemplate", deployment_stack),
+        # The role is updated before the check runs, and the edit may rename the service.
+        allow("ecs:DescribeServices", arns.of("ecs", "service", "*")),
+        allow("ecs:DescribeTaskDefinition", "*"),
+        allow("lambda:InvokeFunction", arns.function(OBSERVE)),
+    ]
+    if configuration.layout.has_load_balancer:
+        statements += [allow(f"elasticloadbalancing:{verb}", "*") for verb in _BALANCER_READS]
+    return statements
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]

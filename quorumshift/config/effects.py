@@ -1,0 +1,57 @@
+"""Lists each key's effect, and extracts the keys that a stack update has to check."""
+
+from __future__ import annotations
+
+import json
+import typing
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from quorumshift.config.configuration import Configuration
+from quorumshift.config.keys import CHECKED, FIXED, Effect, keys_of
+from quorumshift.config.schema import SELECTORS, Origin, read_tables, rooms, sections
+
+
+def list_tables() -> Iterator[tuple[str, type[Any]]]:
+    """Yield each table's name and class, including the tables of servers and engines."""
+    for table, (_, hint) in sections(Configuration).items():
+        yield table, next(iter(typing.get_args(hint)), hint)  # a tuple, for a table that repeats
+        for name, own in rooms(table).items() if table in SELECTORS else ():
+            if own.table:
+                yield f"{table}.{name}", own.table
+
+
+def list_effects() -> dict[str, Effect | None]:
+    """Return the declared effect of every ``table.key``."""
+    return {
+        f"{table}.{name}": field.metadata["effect"]
+        for table, table_class in list_tables()
+        for name, field in keys_of(table_class).items()
+    }
+
+
+def select_checked_keys(stored: str) -> str:
+    """Reduce the JSON from ``as_stored`` to the checked and fixed keys.
+
+    CloudFormation runs the update check whenever the result changes, so an edit to any other key
+    can't be blocked by it.
+    """
+    effects = list_effects()
+
+    def select(values: Mapping[str, Any], prefix: str) -> Iterator[tuple[str, Any]]:
+        for name, value in values.items():
+            key = prefix + name
+            if effects.get(key) in (CHECKED, FIXED):
+                yield name, value
+            elif key not in effects and isinstance(value, dict):
+                yield name, dict(select(value, f"{key}."))
+
+    return json.dumps(dict(select(json.loads(stored), "")), separators=(",", ":"), sort_keys=True)
+
+
+def read_checked_keys(stored: str) -> Configuration:
+    """Read a stored configuration's checked and fixed keys. All other keys get their defaults."""
+    tables = json.loads(select_checked_keys(stored))
+    origin = Origin("the stack's configuration", may_be_newer=True)
+    configuration: Configuration = read_tables(Configuration, tables, origin)
+    return configuration

@@ -1,0 +1,117 @@
+"""Checks that ECS can still start the serving revision and the rollback target after an update.
+
+All revisions share the stack's task roles, and ECS uses the execution role's current policy each
+time it starts a task. Only access that the edit removes counts, so permissions that a team has
+granted in some other way never block an update.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from quorumshift.config import Configuration
+from quorumshift.domain.request.images import EcrRegistry, as_pulled, is_allowed, repository_of
+from quorumshift.domain.text import and_list
+from quorumshift.updates.model import Edit, Revision, RunningService
+
+_ARN_SUFFIX = "(-[A-Za-z0-9]{6})?"
+"""Secrets Manager appends this to a secret's name. A partial ARN omits it."""
+
+
+def check_secrets(edit: Edit, service: RunningService) -> Iterator[str]:
+    """Refuse to delete a secret that's in use, or to revoke the permission to read it."""
+    old, new = edit.old, edit.new
+    dropped_entries = {
+        old.names.secret(name): f'{variable} = "{name}"'
+        for variable, name in old.service.generated_secrets.items()
+        if variable not in new.service.generated_secrets
+    }
+    deleted = set() if old.environment.is_kept else set(dropped_entries)
+    readable = _list_readable_secrets(new)
+    for secret in sorted((_list_readable_secrets(old) - readable) | deleted):
+        remaining = set() if secret in deleted else readable
+        stranded = [
+            revision
+            for revision in service.list_revisions()
+            if _find_references(revision, {secret}) - _find_references(revision, remaining)
+        ]
+        if not stranded:
+            continue
+        fix = f'List "{secret}" in adopt.retired_secrets'
+        if secret in dropped_entries:
+            fix = f"List {dropped_entries[secret]} under [service.retired_secrets]"
+        yield _explain(stranded, f"the secret {secret}", fix)
+
+
+def _list_readable_secrets(configuration: Configuration) -> set[str]:
+    """Return the name or ARN of each secret that the stack lets the execution role read."""
+    adopt = configuration.adopt
+    secrets = set(map(configuration.names.secret, configuration.service.generated_secrets.values()))
+    secrets.update(adopt.secret(variable)[0] for variable in adopt.secrets)
+    secrets.update(adopt.retired_secrets)
+    if configuration.database.environment:
+        secrets.add(configuration.database.secret)
+    return secrets
+
+
+def _find_references(revision: Revision, secrets: set[str]) -> set[str]:
+    """Return the revision's references to any of these secrets, which are names or ARNs."""
+    _, partition, _, region, account, *_ = revision.arn.split(":")
+    local = f"arn:{partition}:secretsmanager:{region}:{account}:secret:"
+
+    def refers_to(arn: str, secret: str) -> bool:
+        if secret.startswith("arn:"):
+            return bool(re.fullmatch(re.escape(arn) + _ARN_SUFFIX, secret))
+        return bool(re.fullmatch(re.escape(local + secret) + _ARN_SUFFIX, arn))
+
+    # A JSON key and a version may follow the seven parts of the ARN.
+    arns = {":".join(reference.split(":")[:7]) for reference in revision.secrets}
+    return {arn for arn in arns if any(refers_to(arn, secret) for secret in secrets)}
+
+
+def check_images(edit: Edit, service: RunningService) -> Iterator[str]:
+    """Refuse to disallow a repository whose images are in use."""
+    old, new = edit.old, edit.new
+    if old.names.repository == new.names.repository and {*old.images.allow} <= {*new.images.allow}:
+        return
+    stranded: dict[str, list[Revision]] = {}
+    for revision in service.list_revisions():
+        for repository in _list_allowed(revision, old) - _list_allowed(revision, new):
+            stranded.setdefault(repository, []).append(revision)
+    for repository, revisions in sorted(stranded.items()):
+        yield _explain(revisions, "access to its image", f'List "{repository}" in images.allow')
+
+
+def _list_allowed(revision: Revision, configuration: Configuration) -> set[str]:
+    """Return those of the revision's repositories that the configuration allows."""
+    region, account = revision.arn.split(":")[3:5]
+    own = f"{EcrRegistry(account, region).host}/{configuration.names.repository}"
+    return {
+        repository
+        for repository in map(repository_of, revision.images)
+        if repository
+        and is_allowed(as_pulled(f"{repository}:any"), own, configuration.images.allow)
+    }
+
+
+def check_kms_key(edit: Edit, service: RunningService) -> Iterator[str]:
+    """Refuse to take the KMS key away from tasks that may have encrypted their data with it."""
+    variable = edit.old.service.kms_key_variable
+    if not variable or edit.new.service.kms_key_variable:
+        return
+    # Any variable counts, because the setting may have been renamed since the last deployment.
+    names = [revision.name for revision in service.list_revisions() if revision.kms_variables]
+    if names:
+        yield (
+            f"The tasks of {and_list(names)} would lose the KMS key that may protect their data. "
+            f'Set service.kms_key_variable back to "{variable}".'
+        )
+
+
+def _explain(revisions: Sequence[Revision], requirement: str, fix: str) -> str:
+    names = " or ".join(revision.name for revision in revisions)
+    return (
+        f"ECS could not start {names} without {requirement}. {fix} until neither the serving "
+        "revision nor the rollback target uses it."
+    )

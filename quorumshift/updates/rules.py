@@ -1,0 +1,130 @@
+"""Decides whether an edit of the configuration may be applied to a running service."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+from quorumshift.config import Configuration
+from quorumshift.config.effects import list_effects
+from quorumshift.config.keys import FIXED
+from quorumshift.config.tags import stack_tags
+from quorumshift.domain.text import and_list
+from quorumshift.updates.access import check_images, check_kms_key, check_secrets
+from quorumshift.updates.health import check_health_check
+from quorumshift.updates.model import Edit, RunningService, get_value
+
+_CAN_BE_ADDED = (
+    "discovery.list_tasks",
+    "raft.bootstrap_port",
+    "raft.launcher",
+    "raft.recovery_port",
+)
+"""Keys that are fixed only once they're set, because no task can depend on them until then."""
+_ENGINE_KEYS = ("deployment.engine", "deployment.moved_from_codedeploy")
+_ECS_SERVICE_KEYS = (
+    "discovery.cloud_map",
+    "raft.reconcile",
+    "service.capacity_providers",
+    "service.desired_count",
+    "service.health_grace_seconds",
+    "service.on_demand_base",
+)
+"""The keys that are properties of the ECS service."""
+_HOOK_KEYS = ("alarms.own", "deployment.hook_minutes")
+"""These are too, if the service was created for the ``ecs`` engine."""
+
+
+def list_refusals(edit: Edit, service: RunningService) -> list[str]:
+    """Return each reason to refuse the edit, with what to do instead."""
+    if not service.exists():
+        return []
+    # The other checks assume that both configurations describe the same resources.
+    if refusals := list(_check_fixed_keys(edit, service)):
+        return refusals
+    if edit.old.adopt.service:  # the stacks own none of the resources that are checked below
+        return []
+    checks = (
+        check_health_check,
+        check_secrets,
+        check_images,
+        check_kms_key,
+        _check_listeners,
+        _check_ecs_service,
+    )
+    return [refusal for check in checks for refusal in check(edit, service)]
+
+
+def _check_fixed_keys(edit: Edit, service: RunningService) -> Iterator[str]:
+    fixed = (key for key, effect in list_effects().items() if effect is FIXED)
+    for key in edit.list_changed(fixed):
+        if key not in edit.forced and not _is_supported_change(key, edit, service):
+            value = json.dumps(get_value(edit.old, key))
+            yield f"{key} cannot be changed while the service is running. Set it back to {value}."
+
+
+def _is_supported_change(key: str, edit: Edit, service: RunningService) -> bool:
+    """Return whether this is one of the documented ways to change a fixed key."""
+    if key in _ENGINE_KEYS:
+        return _is_engine_migration(edit, service)
+    if get_value(edit.old, key):
+        return False
+    if key == "discovery.cloud_map":
+        return not service.is_deployed_by_codedeploy()
+    return key in _CAN_BE_ADDED
+
+
+def _is_engine_migration(edit: Edit, service: RunningService) -> bool:
+    """Return whether the edit starts the move from CodeDeploy to ECS, or cancels it in time."""
+    both_blue_green = edit.old.layout.has_load_balancer and edit.new.layout.has_load_balancer
+    if not both_blue_green or len(edit.list_changed(_ENGINE_KEYS)) < len(_ENGINE_KEYS):
+        return False
+    return edit.new.deployment.moved_from_codedeploy or service.is_deployed_by_codedeploy()
+
+
+def _check_listeners(edit: Edit, service: RunningService) -> Iterator[str]:
+    """Run the listener guard's check early. By the time that guard runs, the network stack has
+    already closed the old listener port."""
+    changes_routes = _list_route_settings(edit.old) != _list_route_settings(edit.new)
+    if changes_routes and (refusal := service.find_listener_refusal()):
+        yield refusal
+
+
+def _list_route_settings(configuration: Configuration) -> list[object]:
+    """Return the settings of the stack's listeners or rules whose weights deployments change."""
+    balancer, adopt = configuration.load_balancer, configuration.adopt
+    tags = stack_tags(configuration)
+    if configuration.created_for_ecs:
+        routes_by_host = adopt.production_listener and not balancer.plain_http
+        return [tags, balancer.rule_priority, balancer.host if routes_by_host else ""]
+    if not configuration.layout.has_load_balancer or adopt.test_listener:
+        return []
+    production_port = None if adopt.production_listener else balancer.listener_port
+    return [tags, balancer.certificate, balancer.test_listener_port, production_port]
+
+
+def _check_ecs_service(edit: Edit, service: RunningService) -> Iterator[str]:
+    """Check an update of the ECS service, for which CloudFormation resends every property."""
+    keys = (*_ECS_SERVICE_KEYS, *_HOOK_KEYS) if edit.new.created_for_ecs else _ECS_SERVICE_KEYS
+    changed = edit.list_changed(keys)
+    if not changed:
+        return
+    if edit.new.deployment.moved_from_codedeploy and not service.is_deployed_by_codedeploy():
+        yield (
+            f"Changing {and_list(changed)} would update the ECS service, whose template still "
+            "specifies CodeDeploy. Undo the edit, and use `aws ecs update-service` instead."
+        )
+        return
+    current, configured = service.read_desired_count(), edit.new.service.desired_count
+    if configured >= current:
+        return
+    if "service.desired_count" not in changed:
+        yield (
+            f"Changing {and_list(changed)} would also scale the service in from {current} tasks to "
+            f"{configured}. Set service.desired_count to at least {current}, or scale in first."
+        )
+    elif not (edit.old.raft.reconcile and edit.new.raft.reconcile):
+        yield (
+            f"Lowering service.desired_count to {configured} would stop voters without removing "
+            "them from the cluster. First update the stacks with only raft.reconcile = true."
+        )
