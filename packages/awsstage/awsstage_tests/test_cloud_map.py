@@ -14,7 +14,8 @@ from awsstage.cloudmap.hosts import resolver_variables, write_hosts
 from awsstage.lambdas.code import packed
 from awsstage.testing.service import engine, service, until
 from awsstage_tests.programs import READY, define, disk, inside, launch, started
-from awsstage_tests.test_cloudformation import att, create, ref, resource
+from awsstage_tests.stacks import att, ref, resource
+from awsstage_tests.test_cloudformation import create
 
 __all__ = ["create", "engine", "service"]
 

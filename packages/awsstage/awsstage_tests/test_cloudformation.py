@@ -18,6 +18,7 @@ from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED
 from awsstage.cloudformation.shapes import parameters
 from awsstage.core.loud import NotStaged
 from awsstage.core.world import World
+from awsstage_tests.stacks import att, ref, resource, unique
 
 Create = Callable[..., dict[str, str]]
 
@@ -39,22 +40,6 @@ def create(world: World) -> Create:
         return {out["OutputKey"]: out["OutputValue"] for out in made.get("Outputs", [])}
 
     return make
-
-
-def resource(kind: str, **properties: Any) -> dict[str, Any]:
-    return {"Type": f"AWS::{kind}", "Properties": properties}
-
-
-def ref(name: str) -> dict[str, str]:
-    return {"Ref": name}
-
-
-def att(name: str, attribute: str) -> dict[str, list[str]]:
-    return {"Fn::GetAtt": [name, attribute]}
-
-
-def unique(name: str) -> str:
-    return f"{name}-{uuid.uuid4().hex[:8]}"
 
 
 def refused(create: Create, resources: dict[str, Any]) -> str:

@@ -18,7 +18,13 @@ class CreationFailed(Refused):
 
 @contextmanager
 def blame(
-    logical_id: str, kind: str, resources: Any, operation: str, physical_id: str = ""
+    logical_id: str,
+    kind: str,
+    resources: Any,
+    operation: str,
+    physical_id: str = "",
+    *,
+    report_success: bool = True,
 ) -> Iterator[None]:
     """Add the event of an operation on a resource. If it fails, name the resource: the innermost,
     for they nest. ``resources``: moto's map of the stack."""
@@ -36,4 +42,5 @@ def blame(
         said = getattr(error, "message", None) or str(error) or type(error).__name__
         add_event(resources, logical_id, kind, f"{operation}_FAILED", physical_id, said)
         raise CreationFailed(f"{logical_id} ({kind}): {said}") from error
-    add_event(resources, logical_id, kind, f"{operation}_COMPLETE", physical_id)
+    if report_success:
+        add_event(resources, logical_id, kind, f"{operation}_COMPLETE", physical_id)

@@ -1,8 +1,7 @@
 """Custom resources: a Lambda function gets the request, and puts its answer at a signed URL of S3
 (CloudFormation User Guide, "Custom resource request objects").
 
-The function is called once, and must have answered when it ends. If it fails a request, it also
-gets the request of the rollback.
+The function is called once, and must have answered when it ends.
 """
 
 from __future__ import annotations
@@ -11,64 +10,67 @@ import json
 import uuid
 from typing import Any
 
+from awsstage.cloudformation.stack_events import stacks
+from awsstage.cloudformation.template import Json, Resource
 from awsstage.core.world import World
 
 TYPE = "AWS::CloudFormation::CustomResource"
 _BUCKET = "cloudformation-custom-resource-response"
-
-Json = dict[str, Any]
+_MAX_RESPONSE_BYTES = 4096
 
 
 class CustomFailed(Exception):
     """The function has failed the request, or has not answered it."""
 
 
-def create(world: World, stack: str, logical_id: str, properties: Json) -> str:
-    """Return the physical id. ``stack``: its id. Raises :class:`CustomFailed`."""
-    answer = _ask(world, logical_id, "Create", StackId=stack, ResourceProperties=properties)
-    if answer["Status"] != "SUCCESS":
-        undo = {"StackId": stack, "PhysicalResourceId": answer["PhysicalResourceId"]}
-        _fail(answer, _ask(world, logical_id, "Delete", ResourceProperties=properties, **undo))
-    return str(answer["PhysicalResourceId"])
+class CreateFailed(CustomFailed):
+    """A Create request failed during a stack update, whose rollback must delete ``resource``."""
+
+    def __init__(self, reason: str, resource: Resource) -> None:
+        super().__init__(reason)
+        self.resource = resource
 
 
-def update(
-    world: World, stack: str, logical_id: str, physical_id: str, before: Json, after: Json
-) -> str:
-    """Return the physical id from now on. Raises :class:`CustomFailed`."""
-
-    def change(old: Json, new: Json) -> Json:
-        both = {"OldResourceProperties": old, "ResourceProperties": new}
-        return _ask(
-            world, logical_id, "Update", StackId=stack, PhysicalResourceId=physical_id, **both
-        )
-
-    answer = change(before, after)
-    if answer["Status"] != "SUCCESS":
-        _fail(answer, change(after, before))
-    if answer["PhysicalResourceId"] != physical_id:  # that counts as a replacement
-        _ask(
-            world,
-            logical_id,
-            "Delete",
-            StackId=stack,
-            PhysicalResourceId=physical_id,
-            ResourceProperties=before,
-        )
-    return str(answer["PhysicalResourceId"])
+def create(world: World, stack_id: str, logical_id: str, definition: Json) -> tuple[str, Json]:
+    """Return the physical ID and the ``Data``. Raises :class:`CustomFailed`."""
+    properties = definition["Properties"]
+    answer = _ask(world, logical_id, "Create", StackId=stack_id, ResourceProperties=properties)
+    if answer["Status"] == "SUCCESS":
+        return _result(answer)
+    reason = str(answer.get("Reason"))
+    resource = Resource(logical_id, answer["PhysicalResourceId"], definition, properties)
+    if any(one.stack_id == stack_id and one.status == "UPDATE_IN_PROGRESS" for one in stacks()):
+        raise CreateFailed(reason, resource)
+    try:
+        delete(world, stack_id, resource)
+    except CustomFailed as error:
+        raise CustomFailed(f"{reason}; then ROLLBACK_FAILED: {error}") from error
+    raise CustomFailed(reason)
 
 
-def delete(world: World, stack: str, logical_id: str, physical_id: str, properties: Json) -> None:
-    """``stack``: its id. Raises :class:`CustomFailed`."""
-    which = {"StackId": stack, "PhysicalResourceId": physical_id}
-    answer = _ask(world, logical_id, "Delete", ResourceProperties=properties, **which)
+def update(world: World, stack_id: str, resource: Resource, before: Json) -> tuple[str, Json]:
+    """Return the new physical ID and ``Data``. Raises :class:`CustomFailed`."""
+    fields = {**_request_fields(stack_id, resource), "OldResourceProperties": before}
+    return _result(_ask(world, resource.logical_id, "Update", **fields))
+
+
+def delete(world: World, stack_id: str, resource: Resource) -> None:
+    """Send the Delete request. Raises :class:`CustomFailed`."""
+    _result(_ask(world, resource.logical_id, "Delete", **_request_fields(stack_id, resource)))
+
+
+def _request_fields(stack_id: str, resource: Resource) -> Json:
+    return {
+        "StackId": stack_id,
+        "PhysicalResourceId": resource.physical_id,
+        "ResourceProperties": resource.properties,
+    }
+
+
+def _result(answer: Json) -> tuple[str, Json]:
     if answer["Status"] != "SUCCESS":
         raise CustomFailed(str(answer.get("Reason")))
-
-
-def _fail(answer: Json, rollback: Json) -> None:
-    stuck = "" if rollback["Status"] == "SUCCESS" else "UPDATE_ROLLBACK_FAILED after: "
-    raise CustomFailed(f"{stuck}{answer.get('Reason')}")
+    return str(answer["PhysicalResourceId"]), answer.get("Data") or {}
 
 
 def _ask(world: World, logical_id: str, kind: str, **more: Any) -> Json:
@@ -86,10 +88,13 @@ def _ask(world: World, logical_id: str, kind: str, **more: Any) -> Json:
     function = more["ResourceProperties"]["ServiceToken"]
     ran = world.client("lambda").invoke(FunctionName=function, Payload=json.dumps(event))
     try:
-        return dict(json.load(s3.get_object(**where)["Body"]))
+        response = s3.get_object(**where)["Body"].read()
     except s3.exceptions.NoSuchKey:
         said = ran["Payload"].read().decode(errors="replace")
         raise CustomFailed(f"the function did not answer the {kind}: {said}") from None
+    if len(response) > _MAX_RESPONSE_BYTES:
+        raise CustomFailed("Response object is too long.")
+    return dict(json.loads(response))
 
 
 def _as_text(value: Any) -> Any:

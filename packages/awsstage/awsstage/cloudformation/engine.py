@@ -3,7 +3,7 @@
 moto skips resource types it does not know and drops properties it does not read. Here a resource is
 made by the API call it stands for (:mod:`cloudformation_kinds`), or by moto where it is known to
 honour what the template says; everything else ends the creation with the logical id and the reason.
-What an update or a deletion can do, :mod:`awsstage.cloudformation.update` says.
+See :mod:`awsstage.cloudformation.update` and :mod:`awsstage.cloudformation.deletion` for the rest.
 """
 
 from __future__ import annotations
@@ -11,10 +11,19 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from awsstage.cloudformation import conflicts, custom, operations, update
+from awsstage.cloudformation import (
+    conflicts,
+    custom,
+    deletion,
+    exports,
+    operations,
+    security_groups,
+    update,
+)
 from awsstage.cloudformation.blame import CreationFailed, blame
 from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED, Kind
 from awsstage.cloudformation.shapes import parameters
+from awsstage.cloudformation.template import depends_on
 from awsstage.core.loud import NotStaged
 from awsstage.core.patching import replace
 from awsstage.core.world import REGION, World
@@ -37,11 +46,13 @@ class CloudFormationEngine:
             kinds[name] = type(name.replace("::", ""), (model,), {"kind": kind, "type_name": name})
         for name in (*RECORDED, custom.TYPE):
             kinds[name] = type(name.replace("::", ""), (model,), {"kind": None, "type_name": name})
-        _patch_creation(parsing)
+        _patch_creation(parsing, self.world)
         _patch_failure()
         _patch_reading()
         _patch_keys()
+        exports.install()
         update.install(self.world)
+        deletion.install(self.world)
         operations.install(self.world)
 
     def start(self) -> None:
@@ -96,7 +107,8 @@ def _model(world: World) -> type[Any]:
         ) -> Made:
             properties = cloudformation_json.get("Properties", {})
             if cls.type_name == custom.TYPE:
-                return cls(custom.create(world, more["StackId"], more["LogicalId"], properties), {})
+                stack_id, logical_id = more["StackId"], more["LogicalId"]
+                return cls(*custom.create(world, stack_id, logical_id, cloudformation_json))
             if cls.kind is None:
                 return cls(resource_name, {})
             return cls(*_make(world, cls.kind, resource_name, properties))
@@ -121,7 +133,7 @@ def _make(
     return kind.made(answer, given)
 
 
-def _patch_creation(parsing: Any) -> None:
+def _patch_creation(parsing: Any, world: World) -> None:
     def clean_json(resource_json: Any, resources_map: Any) -> Any:
         if isinstance(resource_json, dict) and "Fn::GetAZs" in resource_json:
             region = read(resource_json["Fn::GetAZs"], resources_map) or REGION
@@ -135,10 +147,17 @@ def _patch_creation(parsing: Any) -> None:
         account_id: str,
         region_name: str,
     ) -> Any:
+        # moto ignores DependsOn when it creates a resource to resolve a reference.
+        for dependency in depends_on(resource_json):
+            _ = resources_map[dependency]
         with blame(logical_id, resource_json["Type"], resources_map, "CREATE"):
             conflicts.check_name(resource_json, resources_map)
             conflicts.check_tags(resource_json, resources_map)
             made = create(logical_id, resource_json, resources_map, account_id, region_name)
+            if made is not None and resource_json["Type"] == security_groups.GROUP:
+                rules = resource_json["Properties"].get("SecurityGroupEgress", [])
+                ec2 = world.client("ec2")
+                security_groups.add_inline_egress(ec2, made.id, clean_json(rules, resources_map))
         if blocks := resource_json.get("Properties", {}).get("PublicAccessBlockConfiguration"):
             from moto.s3.models import s3_backends  # its bucket does not read this property
 

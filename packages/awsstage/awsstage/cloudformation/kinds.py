@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from awsstage.cloudformation import prepare as prepared
+from awsstage.cloudformation import security_groups
 from awsstage.core.world import ACCOUNT, REGION
 
 Attributes = dict[str, Any]
@@ -153,6 +154,12 @@ MADE: dict[str, Kind] = {
     "AWS::DynamoDB::Table": Kind(
         "dynamodb", "CreateTable", _named("TableName", "dynamodb|table/"), name="TableName"
     ),
+    "AWS::EC2::SecurityGroupEgress": Kind(
+        "ec2",
+        "AuthorizeSecurityGroupEgress",
+        lambda answer, _: (answer["SecurityGroupRules"][0]["SecurityGroupRuleId"], {}),
+        prepare=security_groups.prepare_egress,
+    ),
     # moto makes an association of its own accord too, and then no route table tells of it.
     "AWS::EC2::SubnetRouteTableAssociation": Kind(
         "ec2",
@@ -246,6 +253,13 @@ MADE: dict[str, Kind] = {
     "AWS::SQS::QueuePolicy": Kind(
         "sqs", "SetQueueAttributes", _named("QueueUrl"), prepare=prepared.queue_policy
     ),
+    "AWS::SSM::Parameter": Kind(
+        "ssm",
+        "PutParameter",
+        lambda _, given: (given["Name"], {"Type": given["Type"], "Value": given["Value"]}),
+        name="Name",
+        prepare=prepared.parameter_tags,
+    ),
     "AWS::StepFunctions::StateMachine": Kind(
         "stepfunctions",
         "CreateStateMachine",
@@ -265,12 +279,6 @@ RECORDED: dict[str, frozenset[str]] = {
         {
             *("DeliverLogsPermissionArn", "LogDestinationType", "LogGroupName"),
             *("ResourceId", "ResourceType", "Tags", "TrafficType"),
-        }
-    ),
-    "AWS::EC2::SecurityGroupEgress": frozenset(
-        {
-            *("CidrIp", "Description", "DestinationSecurityGroupId"),
-            *("FromPort", "GroupId", "IpProtocol", "ToPort"),
         }
     ),
 }
@@ -308,6 +316,5 @@ NATIVE: dict[str, frozenset[str]] = {
         "AWS::SNS::Topic": "DisplayName KmsMasterKeyId Subscription Tags TopicName",
         "AWS::SQS::Queue": "KmsMasterKeyId MessageRetentionPeriod QueueName RedrivePolicy"
         " SqsManagedSseEnabled Tags VisibilityTimeout",
-        "AWS::SSM::Parameter": "AllowedPattern Description Name Tags Type Value",
     }.items()
 }

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from awsstage.cloudformation.blame import CreationFailed
+from awsstage.cloudformation.update import check_updatable
 from awsstage.core.loud import NotStaged, Refused
 from awsstage.core.patching import replace
 from awsstage.core.world import World
@@ -30,7 +31,7 @@ def install(world: World) -> None:
         def run() -> None:
             try:
                 act()
-            except (CreationFailed, NotStaged) as error:
+            except (Refused, NotStaged) as error:
                 if isinstance(error, NotStaged):
                     world.events.say("error", str(error))
                 after()
@@ -60,17 +61,13 @@ def install(world: World) -> None:
                 "executing a change set other than an available update is not supported"
             )
         stack = self.stacks[changes.stack_id]
+        check_updatable(stack)
         stack.status, changes.execution_status = "UPDATE_IN_PROGRESS", "EXECUTE_COMPLETE"
 
         def update() -> None:
             stack.update(changes.template, None, changes.parameters, changes.tags)
-            stack.parameters = changes.parameters
 
-        def fail() -> None:
-            stack.status = "UPDATE_ROLLBACK_COMPLETE"
-            stack._add_stack_event(stack.status)
-
-        in_background(stack, update, fail)
+        in_background(stack, update, lambda: None)  # a failed update rolls itself back
 
     def delete_stack(self: Any, name_or_stack_id: str) -> None:
         for stack in self.stacks.values():
@@ -85,8 +82,13 @@ def install(world: World) -> None:
         self.template_dict = json.loads(self.template)  # as YAML it takes seconds
 
     def known_outputs(self: Any) -> Any:
-        """To resolve an output, moto would create its resource."""
-        return None if self.status.endswith(("_IN_PROGRESS", "CREATE_FAILED")) else outputs(self)
+        """Only published outputs are known. To resolve others, moto would create resources."""
+        return outputs(self) if isinstance(self.output_map, dict) else None
+
+    def created_resources(self: Any) -> list[Any]:
+        """moto would create the missing resources in order to list them."""
+        models = dict(self.resource_map._parsed_resources)
+        return [models[name] for name in self.resource_map if name in models]
 
     def update_termination_protection(self: Any) -> Any:
         stack = self.cloudformation_backend.get_stack(self._get_param("StackName"))
@@ -102,6 +104,7 @@ def install(world: World) -> None:
     outputs = vars(Stack)["outputs"].fget
     for owner, name, added in (
         (Stack, "outputs", property(known_outputs)),
+        (Stack, "stack_resources", property(created_resources)),
         (CloudFormationResponse, "update_termination_protection", update_termination_protection),
     ):
         setattr(owner, name, added)

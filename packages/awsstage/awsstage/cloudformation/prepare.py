@@ -65,6 +65,12 @@ def secret_value(properties: Properties, client: Clients) -> Properties:
     return {**_without(properties, "GenerateSecretString"), "SecretString": value}
 
 
+def parameter_tags(properties: Properties, _: Clients) -> Properties:
+    """Convert an SSM parameter's tags from the template's map to the API's list."""
+    tags = [{"Key": key, "Value": value} for key, value in properties.get("Tags", {}).items()]
+    return {**properties, "Tags": tags}
+
+
 def function_code(properties: Properties, _: Clients) -> Properties:
     """Pack code that stands in the template."""
     if "ZipFile" not in properties["Code"]:

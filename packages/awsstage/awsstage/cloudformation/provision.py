@@ -121,7 +121,11 @@ def _deploy(world: World, assembly: Path, name: str, artifact: dict[str, Any]) -
         if "No updates are to be performed" not in said:
             raise ProvisionFailed(f"stack {stack}: {said}") from error
     made = client.describe_stacks(StackName=stack)["Stacks"][0]
-    if made["StackStatus"] not in ("CREATE_COMPLETE", "UPDATE_COMPLETE"):
+    if made["StackStatus"] not in (
+        "CREATE_COMPLETE",
+        "UPDATE_COMPLETE",
+        "UPDATE_ROLLBACK_COMPLETE",
+    ):
         reason = made.get("StackStatusReason", "no reason given")
         raise ProvisionFailed(f"stack {stack} is {made['StackStatus']}: {reason}")
     return {output["OutputKey"]: output["OutputValue"] for output in made.get("Outputs", [])}

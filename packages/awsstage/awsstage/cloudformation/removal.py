@@ -5,13 +5,14 @@ Only some types can be removed here; for all others the message names the resour
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
-from awsstage.cloudformation import custom
+from awsstage.cloudformation import custom, security_groups
 from awsstage.cloudformation.blame import blame
 from awsstage.cloudformation.kinds import RECORDED
 from awsstage.cloudformation.stack_events import add_event
+from awsstage.cloudformation.template import Resource
 from awsstage.core.limits import POLL_SECONDS, Limit
 from awsstage.core.loud import NotStaged
 from awsstage.core.world import World
@@ -23,35 +24,27 @@ DRAIN_SECONDS = 60.0
 """Real seconds for which a deletion waits for an ECS service's tasks to stop."""
 
 
-def remove(
-    world: World,
-    resources: Any,
-    described: Properties,
-    names: Iterable[str],
-    *,
-    never_worked: bool = False,
-) -> None:
-    """Remove the resources with these logical ids, in this order. ``resources``: moto's map of the
-    stack. ``described``: the part ``Resources`` of the template that had them.
-    ``never_worked``: the stack's creation has failed."""
-    from moto.cloudformation import parsing
+def is_retained(resource: Resource, *, is_new: bool) -> bool:
+    """Whether the ``DeletionPolicy`` keeps a resource. ``is_new`` means that the operation that
+    created the resource has failed."""
+    policy = resource.definition.get("DeletionPolicy")
+    return policy == "Retain" or (policy == "RetainExceptOnCreate" and not is_new)
 
-    # All references are resolved while their resources exist.
-    parsed = {name: parsing.parse_resource(described[name], resources) for name in names}
-    for name, (_, resource, kind) in parsed.items():
-        physical_id = getattr(resources[name], "physical_resource_id", "")  # a rule has none
-        policy, given = described[name].get("DeletionPolicy"), resource["Properties"]
-        if policy == "Retain" or (policy == "RetainExceptOnCreate" and not never_worked):
-            add_event(resources, name, kind, "DELETE_SKIPPED", physical_id)
-        else:
-            with blame(name, kind, resources, "DELETE", physical_id):
-                if kind == custom.TYPE:
-                    custom.delete(world, resources["AWS::StackId"], name, physical_id, given)
-                elif kind in _REMOVALS:
-                    _REMOVALS[kind](world, physical_id, given)
-                elif kind not in _UNHEEDED and kind not in RECORDED:
-                    raise NotStaged(f"its removal; see {__name__}")
-        del resources._parsed_resources[name]
+
+def remove(world: World, resources: Any, resource: Resource, *, retain: bool) -> None:
+    """Delete or retain a resource, and add the stack event. ``resources``: moto's map of the
+    stack."""
+    name, kind, physical_id = resource.logical_id, resource.kind, resource.physical_id
+    if retain:
+        add_event(resources, name, kind, "DELETE_SKIPPED", physical_id)
+        return
+    with blame(name, kind, resources, "DELETE", physical_id):
+        if kind == custom.TYPE:
+            custom.delete(world, resources.stack_id, resource)
+        elif kind in _REMOVALS:
+            _REMOVALS[kind](world, physical_id, resource.properties)
+        elif kind not in _UNHEEDED and kind not in RECORDED:
+            raise NotStaged(f"its removal; see {__name__}")
 
 
 def _by_id(service: str, operation: str, parameter: str, **more: Any) -> Removal:
@@ -74,14 +67,11 @@ def _role(world: World, name: str, _: Properties) -> None:
     client.delete_role(RoleName=name)
 
 
-def _ingress(world: World, _: str, given: Properties) -> None:
-    rule = {key: given[key] for key in ("IpProtocol", "FromPort", "ToPort")}
-    if group := given.get("SourceSecurityGroupId"):
-        rule["UserIdGroupPairs"] = [{"GroupId": group}]
-    else:
-        rule["IpRanges"] = [{"CidrIp": given["CidrIp"]}]
-    ec2 = world.client("ec2")
-    ec2.revoke_security_group_ingress(GroupId=given["GroupId"], IpPermissions=[rule])
+def _revoke(operation: str) -> Removal:
+    """A call that removes a standalone security group rule."""
+    return lambda world, _, rule: getattr(world.client("ec2"), operation)(
+        GroupId=rule["GroupId"], IpPermissions=[security_groups.permission(rule)]
+    )
 
 
 def _delete_service(world: World, arn: str, given: Properties) -> None:
@@ -147,7 +137,8 @@ _REMOVALS: dict[str, Removal] = {
     ),
     "AWS::EC2::RouteTable": _by_id("ec2", "delete_route_table", "RouteTableId"),
     "AWS::EC2::SecurityGroup": _by_id("ec2", "delete_security_group", "GroupId"),
-    "AWS::EC2::SecurityGroupIngress": _ingress,
+    "AWS::EC2::SecurityGroupEgress": _revoke("revoke_security_group_egress"),
+    "AWS::EC2::SecurityGroupIngress": _revoke("revoke_security_group_ingress"),
     "AWS::EC2::Subnet": _by_id("ec2", "delete_subnet", "SubnetId"),
     "AWS::EC2::SubnetRouteTableAssociation": _by_id(
         "ec2", "disassociate_route_table", "AssociationId"
@@ -160,6 +151,7 @@ _REMOVALS: dict[str, Removal] = {
     "AWS::ECS::Cluster": _by_id("ecs", "delete_cluster", "cluster"),
     "AWS::ECS::ClusterCapacityProviderAssociations": _remove_capacity_providers,
     "AWS::ECS::Service": _delete_service,
+    "AWS::ECS::TaskDefinition": _by_id("ecs", "deregister_task_definition", "taskDefinition"),
     "AWS::ElasticLoadBalancingV2::Listener": _by_id("elbv2", "delete_listener", "ListenerArn"),
     "AWS::ElasticLoadBalancingV2::ListenerRule": _by_id("elbv2", "delete_rule", "RuleArn"),
     "AWS::ElasticLoadBalancingV2::LoadBalancer": _by_id(
@@ -192,6 +184,7 @@ _REMOVALS: dict[str, Removal] = {
     "AWS::SNS::Subscription": _by_id("sns", "unsubscribe", "SubscriptionArn"),
     "AWS::SNS::Topic": _by_id("sns", "delete_topic", "TopicArn"),
     "AWS::SQS::Queue": _by_id("sqs", "delete_queue", "QueueUrl"),
+    "AWS::SSM::Parameter": _by_id("ssm", "delete_parameter", "Name"),
     "AWS::StepFunctions::StateMachine": _by_id(
         "stepfunctions", "delete_state_machine", "stateMachineArn"
     ),

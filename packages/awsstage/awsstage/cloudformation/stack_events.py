@@ -24,3 +24,9 @@ def add_event(
         if stack.resource_map is resources:
             where = (stack.stack_id, stack.name, logical_id, physical_id, kind)
             stack.events.append(Event(*where, status, why or None, None))
+
+
+def set_status(stack: Any, status: str, reason: str | None = None) -> None:
+    """Change a stack's status, and add the event that reports it."""
+    stack.status = status
+    stack._add_stack_event(status, resource_status_reason=reason)

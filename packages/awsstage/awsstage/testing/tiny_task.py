@@ -20,9 +20,12 @@ BEHAVIOUR = os.environ["BEHAVIOUR"]
 
 
 class Handler(BaseHTTPRequestHandler):
-    """``GET /health`` and ``GET /environment``."""
+    """``GET /health`` and ``GET /environment``. Only ``/missing`` returns 404."""
 
     def do_GET(self) -> None:
+        if self.path == "/missing":
+            self.send_error(404)
+            return
         body = json.dumps(dict(os.environ)) if self.path == "/environment" else "OK"
         self.send_response(500 if BEHAVIOUR == "unhealthy" else 200)
         self.end_headers()

@@ -1,0 +1,293 @@
+"""Updates a resource in place, with the API calls that CloudFormation would make.
+
+Only the types and properties in ``_UPDATERS`` are supported. An updater also has to undo an update
+that failed halfway, when it's called with the old and new properties swapped.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from awsstage.cloudformation import prepare, security_groups
+from awsstage.cloudformation.shapes import parameters
+from awsstage.cloudformation.template import Json
+from awsstage.core.loud import NotStaged
+from awsstage.core.world import World
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A resource's resolved properties before and after an update."""
+
+    physical_id: str
+    before: Json
+    after: Json
+
+    @property
+    def differing(self) -> set[str]:
+        """The names of the properties that were added, changed or removed."""
+        names = self.before.keys() | self.after.keys()
+        return {name for name in names if self.before.get(name) != self.after.get(name)}
+
+    def new_values(self, defaults: Json) -> Json:
+        """Return the properties that differ, with its default for each one that was removed."""
+        values = defaults | self.after
+        if unknown := self.differing - values.keys():
+            raise NotStaged(f"the default for {', '.join(sorted(unknown))}; see {__name__}")
+        return {name: values[name] for name in self.differing}
+
+
+Updater = Callable[[World, Change], Json | None]
+"""Returns the resource's attributes for ``Fn::GetAtt``, if the update can change them."""
+
+
+def find_updater(kind: str, change: Change) -> Updater:
+    """Return the function that applies the change. Raises :class:`NotStaged` if there is none."""
+    supported, updater = _UPDATERS.get(kind, ("", _ignore))
+    if others := change.differing - set(supported.split()):
+        raise NotStaged(f"another {', '.join(sorted(others))}; see {__name__}")
+    return updater
+
+
+def _send(world: World, service: str, operation: str, properties: Json) -> None:
+    """Make the call with those of the properties that it takes."""
+    client = world.client(service)
+    shape = client.meta.service_model.operation_model(operation).input_shape
+    taken = {member.lower() for member in shape.members}
+    given = {key: value for key, value in properties.items() if key.lower() in taken}
+    client._make_api_call(operation, parameters(given, shape))
+
+
+def _sends_all(service: str, operation: str, identifier: str) -> Updater:
+    """An updater that sends all properties, and the physical ID as the parameter ``identifier``."""
+    return lambda world, change: _send(
+        world, service, operation, {**change.after, identifier: change.physical_id}
+    )
+
+
+def _ignore(world: World, change: Change) -> None:
+    """The updater for properties that have no effect in the simulation."""
+
+
+def _update_function(world: World, change: Change) -> None:
+    client, name = world.client("lambda"), change.physical_id
+    changed = change.new_values(_FUNCTION_DEFAULTS)
+    if changed.pop("Code", None):
+        code = prepare.function_code(change.after, world.client)["Code"]
+        client.update_function_code(FunctionName=name, **code)
+    if changed.get(_RESERVED) is not None:
+        client.put_function_concurrency(FunctionName=name, **{_RESERVED: changed[_RESERVED]})
+    elif _RESERVED in changed:
+        client.delete_function_concurrency(FunctionName=name)
+    changed.pop(_RESERVED, None)
+    if changed:
+        _send(world, "lambda", "UpdateFunctionConfiguration", {**changed, "FunctionName": name})
+
+
+def _update_role(world: World, change: Change) -> None:
+    """Tags are validated elsewhere, and aren't stored."""
+    client, name = world.client("iam"), change.physical_id
+    if "AssumeRolePolicyDocument" in change.differing:
+        trust = json.dumps(change.after["AssumeRolePolicyDocument"])
+        client.update_assume_role_policy(RoleName=name, PolicyDocument=trust)
+    if "Description" in change.differing:
+        description = change.after.get("Description", "")
+        client.update_role_description(RoleName=name, Description=description)
+    if "Policies" in change.differing:
+        old, new = (
+            {(name, one["PolicyName"]): one["PolicyDocument"] for one in role.get("Policies", ())}
+            for role in (change.before, change.after)
+        )
+        _replace_inline_policies(world, old, new)
+
+
+def _update_policy(world: World, change: Change) -> None:
+    old, new = (
+        {(role, policy["PolicyName"]): policy["PolicyDocument"] for role in policy["Roles"]}
+        for policy in (change.before, change.after)
+    )
+    _replace_inline_policies(world, old, new)
+
+
+def _replace_inline_policies(
+    world: World, old: dict[tuple[str, str], Json], new: dict[tuple[str, str], Json]
+) -> None:
+    """``old`` and ``new`` map the names of a role and a policy to the policy's document."""
+    client = world.client("iam")
+    for (role, name), document in new.items():
+        client.put_role_policy(RoleName=role, PolicyName=name, PolicyDocument=json.dumps(document))
+    for role, name in old.keys() - new.keys():
+        with contextlib.suppress(client.exceptions.NoSuchEntityException):
+            client.delete_role_policy(RoleName=role, PolicyName=name)
+
+
+def _update_service(world: World, change: Change) -> None:
+    """CloudFormation sends all properties when one differs
+    (aws-cloudformation/cloudformation-coverage-roadmap, issue 1529). ECS decides what starts a
+    deployment, and what it rejects."""
+    client = world.client("ecs")
+    shape = client.meta.service_model.operation_model("UpdateService").input_shape
+    create_only = ("LaunchType", "ServiceName")
+    given = {key: value for key, value in change.after.items() if key not in create_only}
+    client.update_service(service=change.physical_id, **parameters(given, shape))
+
+
+def _update_schedule(world: World, change: Change) -> None:
+    """UpdateSchedule replaces the whole schedule."""
+    scheduler = world.client("scheduler")
+    taken = scheduler.meta.service_model.operation_model("UpdateSchedule").input_shape.members
+    current = scheduler.get_schedule(Name=change.physical_id)
+    kept = {key: value for key, value in current.items() if key in taken}
+    scheduler.update_schedule(**kept | change.new_values({"Description": ""}))
+
+
+def _update_listener_rule(world: World, change: Change) -> None:
+    client, arn = world.client("elbv2"), change.physical_id
+    _send(world, "elbv2", "ModifyRule", {**change.after, "RuleArn": arn})
+    priority = int(change.after["Priority"])
+    if client.describe_rules(RuleArns=[arn])["Rules"][0]["Priority"] != str(priority):
+        client.set_rule_priorities(RulePriorities=[{"RuleArn": arn, "Priority": priority}])
+
+
+def _update_target_group(world: World, change: Change) -> None:
+    group = {"TargetGroupArn": change.physical_id}
+    health_check = change.new_values({**_HEALTH_CHECK_DEFAULTS, "TargetGroupAttributes": []})
+    _send(world, "elbv2", "ModifyTargetGroup", health_check | group)
+    if attributes := _changed_attributes(change, "TargetGroupAttributes"):
+        _send(world, "elbv2", "ModifyTargetGroupAttributes", {**group, "Attributes": attributes})
+
+
+def _update_load_balancer(world: World, change: Change) -> None:
+    if attributes := _changed_attributes(change, "LoadBalancerAttributes"):
+        given = {"LoadBalancerArn": change.physical_id, "Attributes": attributes}
+        _send(world, "elbv2", "ModifyLoadBalancerAttributes", given)
+
+
+def _changed_attributes(change: Change, key: str) -> list[Json]:
+    """Compare two lists of load balancing attributes. A removed one returns to its default."""
+    old, new = (
+        {attribute["Key"]: attribute["Value"] for attribute in properties.get(key, ())}
+        for properties in (change.before, change.after)
+    )
+    changed = Change(change.physical_id, old, new).new_values(_ATTRIBUTE_DEFAULTS)
+    return [{"Key": name, "Value": value} for name, value in changed.items()]
+
+
+def _update_security_group(world: World, change: Change) -> None:
+    ec2 = world.client("ec2")
+    security_groups.update_inline_rules(ec2, change.physical_id, change.before, change.after)
+
+
+def _update_state_machine(world: World, change: Change) -> None:
+    """Running executions keep their definition (API reference of UpdateStateMachine)."""
+    definition = prepare.machine_definition(change.after, world.client)["Definition"]
+    client = world.client("stepfunctions")
+    client.update_state_machine(stateMachineArn=change.physical_id, definition=definition)
+
+
+def _update_queue_policy(world: World, change: Change) -> None:
+    policy = {"Policy": json.dumps(change.after["PolicyDocument"])}
+    world.client("sqs").set_queue_attributes(QueueUrl=change.physical_id, Attributes=policy)
+
+
+def _update_build_project(world: World, change: Change) -> None:
+    changed = change.new_values({})
+    _send(world, "codebuild", "UpdateProject", {**changed, "Name": change.physical_id})
+
+
+def _update_secret(world: World, change: Change) -> None:
+    """The secret keeps its value."""
+    changed = change.new_values({"Description": ""})
+    world.client("secretsmanager").update_secret(SecretId=change.physical_id, **changed)
+
+
+def _update_parameter(world: World, change: Change) -> Json:
+    given = {key: value for key, value in change.after.items() if key != "Tags"}
+    _send(world, "ssm", "PutParameter", {**given, "Name": change.physical_id, "Overwrite": True})
+    return {"Type": given["Type"], "Value": given["Value"]}
+
+
+_RESERVED = "ReservedConcurrentExecutions"
+_FUNCTION_DEFAULTS: Json = {
+    "Description": "",
+    "Environment": {"Variables": {}},
+    "Layers": [],
+    "MemorySize": 128,
+    "Timeout": 3,
+    "VpcConfig": {"SecurityGroupIds": [], "SubnetIds": []},
+    _RESERVED: None,
+}
+_HEALTH_CHECK_DEFAULTS: Json = {
+    "HealthCheckIntervalSeconds": 30,
+    "HealthCheckPath": "/",
+    "HealthCheckPort": "traffic-port",
+    "HealthCheckProtocol": "HTTP",
+    "HealthCheckTimeoutSeconds": 5,
+    "HealthyThresholdCount": 5,
+    "Matcher": {"HttpCode": "200"},
+    "UnhealthyThresholdCount": 2,
+}
+_ATTRIBUTE_DEFAULTS: Json = {
+    "deletion_protection.enabled": "false",
+    "deregistration_delay.timeout_seconds": "300",
+    "idle_timeout.timeout_seconds": "60",
+    "stickiness.enabled": "false",
+    "stickiness.lb_cookie.duration_seconds": "86400",
+    "stickiness.type": "lb_cookie",
+}
+_ELB = "AWS::ElasticLoadBalancingV2"
+FOLLOW_STACK_TAGS = frozenset({f"{_ELB}::Listener", f"{_ELB}::ListenerRule", "AWS::IAM::Role"})
+"""Types that are updated when only the stack's tags change. Updating a listener or rule restores
+the template's weights (aws/aws-cdk, issue 36649). AWS doesn't say which updates do that, so we
+assume that all of them do."""
+_UPDATERS: dict[str, tuple[str, Updater]] = {
+    "AWS::CDK::Metadata": ("Analytics", _ignore),
+    "AWS::CloudWatch::Alarm": (
+        "AlarmActions AlarmDescription ComparisonOperator DatapointsToAlarm Dimensions"
+        " EvaluationPeriods ExtendedStatistic MetricName Metrics Namespace OKActions Period"
+        " Statistic Threshold TreatMissingData",
+        _sends_all("cloudwatch", "PutMetricAlarm", "AlarmName"),
+    ),
+    "AWS::CloudWatch::Dashboard": (
+        "DashboardBody",
+        _sends_all("cloudwatch", "PutDashboard", "DashboardName"),
+    ),
+    "AWS::CodeBuild::Project": ("Environment Source", _update_build_project),
+    "AWS::EC2::SecurityGroup": ("SecurityGroupEgress SecurityGroupIngress", _update_security_group),
+    "AWS::EC2::SecurityGroupEgress": ("Description", _ignore),
+    "AWS::EC2::SecurityGroupIngress": ("Description", _ignore),
+    "AWS::ECS::Service": (
+        "CapacityProviderStrategy DeploymentConfiguration DesiredCount"
+        " HealthCheckGracePeriodSeconds TaskDefinition",
+        _update_service,
+    ),
+    f"{_ELB}::Listener": (
+        "Certificates DefaultActions Port Protocol SslPolicy Tags",
+        _sends_all("elbv2", "ModifyListener", "ListenerArn"),
+    ),
+    f"{_ELB}::ListenerRule": ("Actions Conditions Priority Tags", _update_listener_rule),
+    f"{_ELB}::LoadBalancer": ("LoadBalancerAttributes", _update_load_balancer),
+    f"{_ELB}::TargetGroup": (
+        " ".join([*_HEALTH_CHECK_DEFAULTS, "TargetGroupAttributes"]),
+        _update_target_group,
+    ),
+    "AWS::Events::Rule": ("Description EventPattern", _sends_all("events", "PutRule", "Name")),
+    "AWS::IAM::Policy": ("PolicyDocument PolicyName Roles", _update_policy),
+    "AWS::IAM::Role": ("AssumeRolePolicyDocument Description Policies Tags", _update_role),
+    "AWS::Lambda::Function": (
+        " ".join([*_FUNCTION_DEFAULTS, "Code", "Handler", "Role"]),
+        _update_function,
+    ),
+    "AWS::Scheduler::Schedule": ("Description", _update_schedule),
+    "AWS::SecretsManager::Secret": ("Description", _update_secret),
+    "AWS::SQS::QueuePolicy": ("PolicyDocument", _update_queue_policy),
+    "AWS::SSM::Parameter": ("AllowedPattern Description Type Value", _update_parameter),
+    "AWS::StepFunctions::StateMachine": (
+        "DefinitionString DefinitionSubstitutions",
+        _update_state_machine,
+    ),
+}
+"""Type → the properties that can be updated in place, and the function that does it."""

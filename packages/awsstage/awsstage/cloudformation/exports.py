@@ -1,0 +1,112 @@
+"""Publishes a stack's outputs and exports, and protects the exports that another stack imports."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from awsstage.cloudformation.blame import CreationFailed
+from awsstage.cloudformation.stack_events import stacks
+from awsstage.cloudformation.template import Json, arguments_of, is_enabled, references
+from awsstage.core.loud import Refused
+from awsstage.core.patching import replace
+from awsstage.core.world import ACCOUNT, REGION
+
+
+class ExportInUse(Refused):
+    """The operation would change or remove an export that another stack imports."""
+
+    code = "ValidationError"
+
+
+def install() -> None:
+    """Publish a new stack's exports after its resources exist. moto resolves them first, which
+    creates resources before the stack is ``CREATE_IN_PROGRESS``."""
+    from moto.cloudformation.models import Stack
+
+    def mark_creation_complete(self: Any) -> None:
+        publish(self)
+        complete(self)
+
+    complete = replace(Stack, "mark_creation_complete", mark_creation_complete, "self")
+    stack_class: Any = Stack
+    stack_class.exports = property(_published_by)
+
+
+def check_before_update(stack: Any) -> None:
+    """Raise :class:`ExportInUse` if the new template alone shows that an imported value would
+    change. A value that depends on a resource isn't known until :func:`publish`."""
+    declared = _declared_by(stack)
+    logical_ids = set(stack.resource_map.resources)
+    for export in _published_by(stack):
+        if export.name not in declared:
+            _check_unused(export.name, "deleted")
+            continue
+        value = declared[export.name]
+        if logical_ids.isdisjoint(references(value)) and _resolve(value, stack) != export.value:
+            _check_unused(export.name, "updated")
+
+
+def check_before_deletion(stack: Any) -> None:
+    """Raise :class:`ExportInUse` if another stack imports anything from this one."""
+    for export in _published_by(stack):
+        _check_unused(export.name, "deleted")
+
+
+def publish(stack: Any) -> None:
+    """Replace the stack's outputs and exports with its template's, or raise and change nothing."""
+    from moto.cloudformation.parsing import Export
+
+    # Resolve the outputs now, so that DescribeStacks keeps returning them during the next update.
+    outputs = dict(stack._create_output_map())
+    values = {name: _resolve(value, stack) for name, value in _declared_by(stack).items()}
+    for name, value in values.items():
+        if (export := _registry().get(name)) is None:
+            continue
+        if export.exporting_stack_id != stack.stack_id:
+            owner = export.exporting_stack_id.split("/")[1]
+            raise CreationFailed(f"Export with name {name} is already exported by stack {owner}")
+        if export.value != value:
+            _check_unused(name, "updated")
+    withdraw(stack)
+    stack.output_map = outputs
+    _registry().update({name: Export(stack.stack_id, name, values[name]) for name in values})
+
+
+def withdraw(stack: Any) -> None:
+    """Remove all of the stack's outputs and exports."""
+    stack.output_map = {}
+    for export in _published_by(stack):
+        del _registry()[export.name]
+
+
+def _check_unused(name: str, verb: str) -> None:
+    for stack in stacks():
+        imported = arguments_of("Fn::ImportValue", stack.template_dict)
+        if any(_resolve(argument, stack) == name for argument in imported):
+            raise ExportInUse(f"Export {name} cannot be {verb} as it is in use by {stack.name}")
+
+
+def _declared_by(stack: Any) -> Json:
+    """Return the unresolved value of each export in the stack's template, by name."""
+    return {
+        _resolve(output["Export"]["Name"], stack): output["Value"]
+        for output in (stack.template_dict.get("Outputs") or {}).values()
+        if "Export" in output and is_enabled(output, stack.resource_map)
+    }
+
+
+def _published_by(stack: Any) -> list[Any]:
+    exports = list(_registry().values())
+    return [export for export in exports if export.exporting_stack_id == stack.stack_id]
+
+
+def _registry() -> dict[str, Any]:
+    from moto.cloudformation.models import cloudformation_backends
+
+    return cloudformation_backends[ACCOUNT][REGION].exports
+
+
+def _resolve(value: Any, stack: Any) -> Any:
+    from moto.cloudformation import parsing
+
+    return parsing.clean_json(value, stack.resource_map)

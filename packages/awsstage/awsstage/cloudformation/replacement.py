@@ -1,0 +1,42 @@
+"""Decides whether an update replaces a resource.
+
+The properties are the ``createOnlyProperties`` of CloudFormation's resource schemas.
+"""
+
+from __future__ import annotations
+
+from awsstage.cloudformation.changes import Change
+
+_IMMUTABLE = frozenset({"AWS::ECS::TaskDefinition", "AWS::Lambda::LayerVersion"})
+_RULE = "CidrIp FromPort GroupId IpProtocol ToPort"
+_CREATE_ONLY: dict[str, tuple[str, str]] = {
+    "AWS::CloudWatch::Alarm": ("AlarmName", ""),
+    "AWS::EC2::SecurityGroup": ("GroupName", "GroupDescription VpcId"),
+    "AWS::EC2::SecurityGroupEgress": ("", f"{_RULE} DestinationSecurityGroupId"),
+    "AWS::EC2::SecurityGroupIngress": ("", f"{_RULE} SourceSecurityGroupId"),
+    "AWS::ElasticLoadBalancingV2::LoadBalancer": ("Name", "Scheme Type"),
+    "AWS::ElasticLoadBalancingV2::TargetGroup": (
+        "Name",
+        "IpAddressType Port Protocol ProtocolVersion TargetType VpcId",
+    ),
+    "AWS::SecretsManager::Secret": ("Name", ""),
+    "AWS::SSM::Parameter": ("Name", ""),
+}
+"""Type → the property that gives it a custom name, and the others that require replacement."""
+
+
+def is_required(kind: str, change: Change) -> bool:
+    """Whether the change needs a new physical resource."""
+    name, others = _CREATE_ONLY.get(kind, ("", ""))
+    return kind in _IMMUTABLE or not change.differing.isdisjoint([name, *others.split()])
+
+
+def check_name(kind: str, change: Change) -> None:
+    """Raise ``ValueError`` if the replacement would have the old resource's name. CloudFormation
+    creates the new resource before it deletes the old one."""
+    key, _ = _CREATE_ONLY.get(kind, ("", ""))
+    if key in change.after and key not in change.differing:
+        raise ValueError(
+            "CloudFormation cannot update a stack when a custom-named resource requires replacing. "
+            f"Rename {change.after[key]} and update the stack again."
+        )

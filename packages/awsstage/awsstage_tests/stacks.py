@@ -1,0 +1,76 @@
+"""A stack that a test creates and updates, and the parts of its templates."""
+
+from __future__ import annotations
+
+import json
+import uuid
+from typing import Any
+
+import pytest
+from botocore.exceptions import ClientError
+
+
+def resource(kind: str, **properties: Any) -> dict[str, Any]:
+    return {"Type": f"AWS::{kind}", "Properties": properties}
+
+
+def ref(name: str) -> dict[str, str]:
+    return {"Ref": name}
+
+
+def att(name: str, attribute: str) -> dict[str, list[str]]:
+    return {"Fn::GetAtt": [name, attribute]}
+
+
+def unique(name: str) -> str:
+    return f"{name}-{uuid.uuid4().hex[:8]}"
+
+
+def parameter(value):
+    return resource("SSM::Parameter", Type="String", Value=value)
+
+
+def policy_document(action, arn="*"):
+    statement = {"Effect": "Allow", "Action": action, "Resource": arn}
+    return {"Version": "2012-10-17", "Statement": [statement]}
+
+
+class Stack:
+    def __init__(self, world):
+        self.world, self.client, self.name = world, world.client("cloudformation"), unique("stack")
+        self._exists = False
+
+    def deploy(self, resources, exports=None):
+        """Create or update the stack. ``exports`` maps each export's name to its value."""
+        outputs = {
+            f"Output{number}": {"Value": value, "Export": {"Name": name}}
+            for number, (name, value) in enumerate((exports or {}).items())
+        }
+        body = json.dumps({"Resources": resources, "Outputs": outputs})
+        call = self.client.update_stack if self._exists else self.client.create_stack
+        call(StackName=self.name, TemplateBody=body)
+        self._exists = True
+
+    def deploy_and_roll_back(self, resources):
+        """Start an update that fails after it has applied all of these resources."""
+        broken = parameter({"Fn::ImportValue": "missing"}) | {"DependsOn": list(resources)}
+        with pytest.raises(ClientError, match="No export named missing"):
+            self.deploy({**resources, "Broken": broken})
+        assert self.status == "UPDATE_ROLLBACK_COMPLETE"
+
+    @property
+    def status(self):
+        return self.client.describe_stacks(StackName=self.name)["Stacks"][0]["StackStatus"]
+
+    def physical_id(self, name):
+        found = self.client.describe_stack_resource(StackName=self.name, LogicalResourceId=name)
+        return found["StackResourceDetail"]["PhysicalResourceId"]
+
+    def parameter_value(self, name):
+        found = self.world.client("ssm").get_parameter(Name=self.physical_id(name))
+        return found["Parameter"]["Value"]
+
+
+@pytest.fixture
+def stack(world):
+    return Stack(world)
