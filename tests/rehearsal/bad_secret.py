@@ -58,6 +58,10 @@ class Team(Rehearsal):
 
     def install(self, services, image):
         self._create_secret()
+        grant = {"Effect": "Allow", "Action": "secretsmanager:GetSecretValue", "Resource": "*"}
+        policy = json.dumps({"Version": "2012-10-17", "Statement": [grant]})
+        iam = self.world.client("iam")
+        iam.put_role_policy(RoleName="execution", PolicyName="secret", PolicyDocument=policy)
         values = (getattr(services, field.name) for field in fields(services))
         super().install(ServicesWithSecret(*values), image)
 

@@ -19,6 +19,7 @@ from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.task_sets import back_off
 from awsstage.ecs.tasks import health, targets
+from awsstage.testing.made import make_role
 from awsstage.testing.service import PORT, Stage, address, engine, service, until
 from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 from quorumshift.adapters.aws.ecs.service import EcsService
@@ -43,6 +44,7 @@ def test_a_new_service_gets_its_tasks(service: Stage, engine: EcsEngine, world: 
     service.create(
         desired=2,
         environment=[{"name": "COLOUR", "value": "blue"}],
+        execution_role=make_role(service.world, "secretsmanager:GetSecretValue"),
         secrets=[
             {"name": "WHOLE", "valueFrom": secret},
             {"name": "PASSWORD", "valueFrom": f"{secret}:password::"},

@@ -69,6 +69,11 @@ class SimulatorEngine:
         }
 
 
+def role_allows(role: str, action: str, resource: str) -> bool:
+    """Whether the role's own policies currently allow an action on a resource."""
+    return bool(SimulatorEngine().result(role, action, resource, {})["EvalDecision"] == "allowed")
+
+
 def _is_about(statement: Json, action: str, resource: str) -> bool:
     def names(key: str, value: str) -> bool:
         patterns = listed(statement.get(key) or statement.get(f"Not{key}") or "*")

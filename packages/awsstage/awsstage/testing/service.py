@@ -58,7 +58,9 @@ class Stage:
     def elb(self) -> Any:
         return self.world.client("elbv2")
 
-    def definition(self, behaviour: str = "normal", **container: Any) -> str:
+    def definition(
+        self, behaviour: str = "normal", execution_role: str = "", **container: Any
+    ) -> str:
         """Push an image and register a task definition with it; its ARN. ``None`` leaves a key
         of the container out."""
         tag = uuid.uuid4().hex[:8]
@@ -85,6 +87,7 @@ class Stage:
             cpu="256",
             memory="512",
             containerDefinitions=[{key: value for key, value in app.items() if value is not None}],
+            **({"executionRoleArn": execution_role} if execution_role else {}),
         )
         return str(described["taskDefinition"]["taskDefinitionArn"])
 

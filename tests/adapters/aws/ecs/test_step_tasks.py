@@ -2,6 +2,7 @@
 
 import pytest
 
+from awsstage.testing.made import make_role
 from awsstage.testing.service import engine, service, until
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.step_tasks import EcsStepTasks
@@ -35,6 +36,7 @@ def test_a_command_gets_the_revisions_secrets_and_its_failure_quotes_the_log(ser
     service.world.client("logs").create_log_group(logGroupName=service.name)
     revision = service.definition(
         environment=[{"name": "TABLE", "value": "orders"}],
+        execution_role=make_role(service.world, "secretsmanager:GetSecretValue"),
         secrets=[{"name": "CODE", "valueFrom": secret}],
         logConfiguration={
             "logDriver": "awslogs",

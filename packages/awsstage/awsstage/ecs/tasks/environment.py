@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import os
 import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Protocol
-
-import botocore.exceptions
 
 from awsstage.cloudmap.hosts import resolver_variables
 from awsstage.cloudmap.registry import CloudMap
@@ -18,15 +15,11 @@ from awsstage.ecr import images
 from awsstage.ecs.tasks.agent import Agent
 from awsstage.ecs.tasks.processes import Reaper
 from awsstage.ecs.tasks.record import TaskRecord
+from awsstage.ecs.tasks.secrets import read_secrets
 
 _PASSED_ON = ("PATH", "HOME", "VIRTUAL_ENV")
 _INTERPRETER = ("PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX")
 """What the stage's own Python needs to run a module as it runs the stage."""
-_SECRET_ARN_PARTS = 7
-
-
-class CannotResolve(Exception):
-    """A secret could not be read; the message names it, never its value."""
 
 
 class Host(Protocol):
@@ -58,10 +51,7 @@ def environment(
         **_aws(world),
         **image.environment,
         **{entry["name"]: entry["value"] for entry in container.get("environment", [])},
-        **{
-            entry["name"]: secret(world, entry["valueFrom"])
-            for entry in container.get("secrets", [])
-        },
+        **read_secrets(world, task, container),
         **host.agent.admit(task),
     }
     variables |= resolver_variables(host.cloud_map.hosts, variables.get("PYTHONPATH", ""))
@@ -74,35 +64,6 @@ def environment(
             "AWSSTAGE_FOUNDERS": str(task.initial_count),
         }
     return variables
-
-
-def secret(world: World, value_from: str) -> str:
-    """The value that ``valueFrom`` of a task definition stands for: a Secrets Manager ARN, whole or
-    without the characters that end it, optionally followed by
-    ``:json-key:version-stage:version-id`` (each may be empty)."""
-    parts = value_from.split(":")
-    if parts[:3] != ["arn", "aws", "secretsmanager"] or len(parts) < _SECRET_ARN_PARTS:
-        raise CannotResolve(
-            f"{value_from}: the simulator supports only Secrets Manager secrets, referenced by ARN"
-        )
-    arn = ":".join(parts[:_SECRET_ARN_PARTS])
-    key, stage, version = [*parts[_SECRET_ARN_PARTS:], "", "", ""][:3]
-    which: dict[str, Any] = {"SecretId": arn}
-    if stage:
-        which["VersionStage"] = stage
-    if version:
-        which["VersionId"] = version
-    try:
-        text = str(world.client("secretsmanager").get_secret_value(**which)["SecretString"])
-    except botocore.exceptions.ClientError as error:
-        code = error.response["Error"]["Code"]
-        raise CannotResolve(f"secret {arn} could not be read ({code})") from error
-    if not key:
-        return text
-    try:
-        return str(json.loads(text)[key])
-    except (ValueError, KeyError, TypeError):
-        raise CannotResolve(f"secret {arn} is not JSON with the key {key!r}") from None
 
 
 def _aws(world: World) -> dict[str, str]:

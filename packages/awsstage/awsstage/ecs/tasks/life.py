@@ -27,6 +27,7 @@ from awsstage.ecs.tasks.record import (
     TaskRecord,
     now,
 )
+from awsstage.ecs.tasks.secrets import CannotResolve
 from awsstage.ecs.tasks.sidecars import Sidecar
 
 PROVISIONING_SECONDS = 5.0
@@ -39,7 +40,7 @@ NOTICE = 0.03
 STOP_TIMEOUT = 30
 MOST_STOP_TIMEOUT = 120
 """Fargate's default, and its limit (developer guide, container timeouts)."""
-_OF_A_START = (images.CannotPull, environment.CannotResolve, health.CannotCheck, CannotRun)
+_OF_A_START = (images.CannotPull, CannotResolve, health.CannotCheck, CannotRun)
 
 
 class _CannotStart(Exception):
@@ -214,8 +215,10 @@ class TaskLife:
             )
         except images.CannotPull as error:
             raise _CannotStart(f"CannotPullContainerError: {error}") from error
-        except environment.CannotResolve as error:
-            raise _CannotStart(f"ResourceInitializationError: {error}") from error
+        except CannotResolve as error:
+            raise _CannotStart(
+                f"ResourceInitializationError: unable to pull secrets or registry auth: {error}"
+            ) from error
         except health.CannotCheck as error:
             raise _CannotStart(str(error)) from error
 
