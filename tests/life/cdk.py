@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import botocore.session
 from botocore.config import Config
 
-from awsstage.cloudformation.provision import provision
+from awsstage.cloudformation.provision import ProvisionFailed, provision
 
 
 @functools.cache
@@ -34,7 +34,10 @@ def main():
         command.add_argument("--app", type=Path, required=True)
     options = parser.parse_args()
     if options.command == "deploy":
-        provision(SimpleNamespace(client=client), options.app)
+        try:
+            provision(SimpleNamespace(client=client), options.app)
+        except ProvisionFailed as error:
+            parser.exit(1, f"{error}\n")
         print("All stacks are up to date.")
         return
     for stack in options.stacks:

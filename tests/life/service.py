@@ -35,6 +35,7 @@ SPEED = 20
 REQUESTS_PER_SECOND = 6
 TIMEOUT_SECONDS = 400
 RETENTION = "ETCD_AUTO_COMPACTION_RETENTION"
+SECRET = "SESSION_KEY"
 SETTINGS = {
     "environment.name": "staging",
     "notifications.email": "on-call@example.com",
@@ -77,6 +78,10 @@ def handler(event, context):
         print(event["image"], file=log)
     while os.path.exists({pause!r}):
         time.sleep(0.2)
+    with open({log!r}) as log:
+        applied = list(dict.fromkeys(log.read().split()))
+    if applied[-1] != event["image"]:
+        return dict(ok=False, reason="the schema is newer than this version")
     return dict(ok=True, reason="applied 1 migration")
 """
 
@@ -92,15 +97,29 @@ class Node:
     locked: bool = True
 
 
-class LiveService(Rehearsal):
+class TerminalRehearsal(Rehearsal):
+    """A rehearsal whose stacks come from ``quorumshift synth`` in the operator's terminal."""
+
+    def __init__(self, terminal: Terminal, options: Options) -> None:
+        super().__init__(options)
+        self.terminal = terminal
+        terminal.variables["AWS_ENDPOINT_URL"] = self.world.endpoint
+
+    def _assembly(self, changed) -> Path:
+        self.terminal.run("quorumshift synth")
+        return self.terminal.project / "cdk.out"
+
+
+class LiveService(TerminalRehearsal):
     """Enter it as a context manager, then call ``bring_up``. Images v1 and v2 exist by then, and so
     does the ``orders-migrate`` Lambda function."""
 
     def __init__(self, engine: str, folder: Path) -> None:
-        self.terminal = terminal = Terminal(folder)
+        terminal = Terminal(folder)
         terminal.install_quorumshift(check_out(RELEASE_0_6_0, folder))
         terminal.run("quorumshift init --server etcd")
         terminal.edit_configuration({**SETTINGS, "deployment.engine": engine})
+        terminal.edit_configuration({"service.secrets": {SECRET: "first"}})
         self._migrations = folder / "migrations"
         self._migrations.touch()
         self._pause_file = folder / "pause-migration"
@@ -108,11 +127,11 @@ class LiveService(Rehearsal):
         code.write_text(MIGRATION.format(log=str(self._migrations), pause=str(self._pause_file)))
         functions = (("orders-migrate", code),)
         super().__init__(
-            Options(3, REQUESTS_PER_SECOND, 50, SPEED, None, terminal.file, functions=functions)
+            terminal,
+            Options(3, REQUESTS_PER_SECOND, 50, SPEED, None, terminal.file, functions=functions),
         )
         # AWS doesn't document this, so assume the behaviour that makes removal harder.
         self.ecs.uncertain.protects_deleted = True
-        terminal.variables["AWS_ENDPOINT_URL"] = self.world.endpoint
         self.names = self.configuration.names
         self._port = self.configuration.load_balancer.listener_port
         self.url = f"http://{self.world.block.balancer}:{self._port}"
@@ -123,10 +142,6 @@ class LiveService(Rehearsal):
         super().bring_up()
         lambdas = self.world.client("lambda")
         lambdas.update_function_configuration(FunctionName="orders-migrate", Timeout=540)
-
-    def _assembly(self, changed) -> Path:
-        self.terminal.run("quorumshift synth")
-        return self.terminal.project / "cdk.out"
 
     def start_users(self) -> Load:
         rate = REQUESTS_PER_SECOND
@@ -149,6 +164,13 @@ class LiveService(Rehearsal):
             lambda: any(task.stop_code == FAILED_TO_START for task in self.ecs.tasks()),
             "a replacement task to fail",
         )
+
+    def kill_follower(self) -> None:
+        """Kill a follower's task, and wait until its process has ended."""
+        leader = self.observer.snapshot().leader
+        task = next(task for task in self.ecs.tasks() if task.pid and task.address != leader)
+        self.ecs.kill(task)
+        self.wait_until(lambda: task.arn not in self.list_tasks(), "the task to stop")
 
     def fire_canary(self) -> str:
         """Move the scheduler's clock to the next scheduled deployment. Return its final state."""
@@ -185,6 +207,16 @@ class LiveService(Rehearsal):
     def list_migrations(self) -> list[str]:
         """Return the image of each migration that has started."""
         return [self._tags.get(image, image) for image in self._migrations.read_text().split()]
+
+    def list_health_paths(self) -> set[str]:
+        groups = self.world.client("elbv2").describe_target_groups()["TargetGroups"]
+        return {group["HealthCheckPath"] for group in groups}
+
+    def uses_secret(self, name: str) -> bool:
+        """Whether every running process has this secret's value."""
+        value = self.world.client("secretsmanager").get_secret_value(SecretId=name)["SecretString"]
+        running = (task for task in self.ecs.tasks() if task.pid)
+        return {_read_environment(task.pid)[SECRET] for task in running} == {value}
 
     def read_nodes(self) -> list[Node]:
         members = self.observer.snapshot().members

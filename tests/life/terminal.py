@@ -48,6 +48,19 @@ class Terminal:
         override(tables, changes)
         self.file.write_text(tomli_w.dumps(tables))
 
+    def update_stacks(self, changes: dict[str, object] | None = None, exit_code: int = 0) -> str:
+        """Edit ``quorumshift.toml``, update the stacks, and return the CDK's output."""
+        self.edit_configuration(changes or {})
+        self.run("quorumshift synth")
+        return self.run("npx aws-cdk deploy --app cdk.out --all", exit_code)
+
+    def expect_refusal(self, changes: dict[str, object]) -> str:
+        """Check that the stacks refuse an edit, undo it, and return the CDK's output."""
+        original = self.file.read_text()
+        output = self.update_stacks(changes, exit_code=1)
+        self.file.write_text(original)
+        return output
+
     def run(self, command: str, exit_code: int = 0) -> str:
         """Run a command and check its exit code. Return its output, joined into one line."""
         print(f"[{time.strftime('%X')}] $ {command}", flush=True)

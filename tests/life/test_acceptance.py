@@ -6,12 +6,14 @@ process can hold only one simulated AWS. Pass ``-s`` to pytest to follow the tra
 Some bugs appear only once a service has a history, so one cluster goes through all these steps:
 
 1. Create the service with quorumshift 0.6.0, deploy v2, and upgrade quorumshift.
-2. Change an environment variable and apply it.
-3. Deploy v3 with a migration, while a scheduled deployment starts.
-4. Deploy v4 and roll it back.
-5. Delete the serving image, lose the leader, and deploy a fix.
-6. Scale to five nodes, and receive a retirement notice for every task.
-7. Remove the service, and check which resources remain.
+2. Move the health check, first to a path that the tasks don't serve.
+3. Switch a secret, and lose a node before the change is applied.
+4. Change an environment variable and apply it.
+5. Deploy v3 with a migration, while a scheduled deployment starts.
+6. Deploy v4, roll it back, and change a setting while the schema is newer than the image.
+7. Delete the serving image, lose the leader, and deploy a fix.
+8. Scale to five nodes, and receive a retirement notice for every task.
+9. Remove the service, and check which resources remain.
 
 Between steps, the test checks each task's image, environment variable, traffic, vote and lock, and
 reads back every write acknowledged so far.
@@ -49,8 +51,17 @@ def run_whole_life(service, terminal):
     upgrade_quorumshift(service, terminal)
     service.expect("v2", retention="1h")
 
+    move_the_health_check(service, terminal)
+    service.expect("v2", retention="1h")
+
+    switch_a_secret_and_lose_a_node(service, terminal)
+    service.expect("v2", retention="1h")
+    assert service.uses_secret("orders/first")
+
     change_a_variable(service, terminal)
     service.expect("v2", retention="2h")
+    assert service.uses_secret("orders/second")
+    assert not service.uses_secret("orders/first")
 
     migrate_while_the_canary_fires(service, terminal)
     service.expect("v3", retention="2h")
@@ -58,40 +69,60 @@ def run_whole_life(service, terminal):
     roll_back_a_bad_version(service, terminal)
     service.expect("v3", retention="2h")
 
+    finish_removing_the_secret(terminal)
+    change_a_setting_after_the_rollback(service, terminal)
+    service.expect("v3", retention="3h")
+
     fix_a_degraded_cluster(service, terminal)
-    service.expect("v5", retention="2h")
+    service.expect("v5", retention="3h")
 
     scale_to_five(service, terminal)
-    service.expect("v5", retention="2h", nodes=5)
+    service.expect("v5", retention="3h", nodes=5)
 
     retire_the_tasks(service)
-    service.expect("v5", retention="2h", nodes=5)
+    service.expect("v5", retention="3h", nodes=5)
 
     service.delete_a_verified_key()  # proves that the checks above can fail
     with pytest.raises(AssertionError, match="writes from earlier steps were lost"):
-        service.expect("v5", retention="2h", nodes=5)
+        service.expect("v5", retention="3h", nodes=5)
 
     remove_everything(service, terminal)
-
-
-def update_stacks(terminal):
-    terminal.run("quorumshift synth")
-    terminal.run("npx aws-cdk deploy --app cdk.out --all")
 
 
 def upgrade_quorumshift(service, terminal):
     tasks = service.list_tasks()
     terminal.install_quorumshift()
     terminal.run("quorumshift status")
-    update_stacks(terminal)
+    terminal.update_stacks()
     terminal.run("quorumshift doctor")
     assert "--apply-settings" not in terminal.run("quorumshift status")
     assert service.list_tasks() == tasks
 
 
+def move_the_health_check(service, terminal):
+    tasks = service.list_tasks()
+    assert "returned 404" in terminal.expect_refusal({"service.health_path": "/healthz"})
+    assert service.list_health_paths() == {"/livez"}
+    terminal.update_stacks({"service.health_path": "/version"})
+    assert service.list_health_paths() == {"/version"}
+    assert service.list_tasks() == tasks
+
+
+def switch_a_secret_and_lose_a_node(service, terminal):
+    switch = {"service.secrets.SESSION_KEY": "second"}
+    assert '"orders/first" in adopt.retired_secrets' in terminal.expect_refusal(switch)
+    terminal.update_stacks(switch | {"adopt.retired_secrets": ["orders/first"]})
+    service.kill_follower()
+
+
+def finish_removing_the_secret(terminal):
+    terminal.update_stacks({"adopt.retired_secrets": []})
+    terminal.run("aws secretsmanager delete-secret --secret-id orders/first")
+
+
 def change_a_variable(service, terminal):
     terminal.edit_configuration({"service.environment.ETCD_AUTO_COMPACTION_RETENTION": "2h"})
-    update_stacks(terminal)
+    terminal.update_stacks()
     service.expect("v2", retention="1h")
     assert "quorumshift deploy --apply-settings" in terminal.run("quorumshift status")
     terminal.run("quorumshift deploy --apply-settings --yes")
@@ -103,7 +134,7 @@ def migrate_while_the_canary_fires(service, terminal):
     terminal.edit_configuration({"checks": [MIGRATE]})
     # The stacks don't have the migration yet.
     assert "migrate" in terminal.run("quorumshift deploy --image v3 --yes", REFUSED)
-    update_stacks(terminal)
+    terminal.update_stacks()
     with service.pause_migrations():
         terminal.run("quorumshift deploy --image v3 --execution-name release-3 --yes --no-wait")
         service.wait_until(service.list_migrations, "the migration to start")
@@ -121,6 +152,14 @@ def roll_back_a_bad_version(service, terminal):
     assert service.list_migrations() == ["v3", "v4"]
 
 
+def change_a_setting_after_the_rollback(service, terminal):
+    """v3's migration fails on the schema that v4 has left."""
+    terminal.update_stacks({"service.environment.ETCD_AUTO_COMPACTION_RETENTION": "3h"})
+    assert "--skip-pre-deploy" in terminal.run("quorumshift deploy --apply-settings --yes", REFUSED)
+    terminal.run("quorumshift deploy --apply-settings --skip-pre-deploy --yes")
+    assert service.list_migrations() == ["v3", "v4", "v3"]
+
+
 def fix_a_degraded_cluster(service, terminal):
     terminal.run("aws ecr batch-delete-image --repository-name orders --image-ids imageTag=v3")
     service.lose_node()
@@ -135,7 +174,7 @@ def fix_a_degraded_cluster(service, terminal):
 def scale_to_five(service, terminal):
     if service.configuration.deployment.engine == "ecs":
         terminal.edit_configuration({"service.desired_count": 5})
-        update_stacks(terminal)
+        terminal.update_stacks()
     else:
         terminal.run(
             "aws ecs update-service --cluster orders-cluster --service orders --desired-count 5"
@@ -145,7 +184,7 @@ def scale_to_five(service, terminal):
 def retire_the_tasks(service):
     service.announce_retirement()
     service.wait_for_new_tasks()
-    assert service.list_migrations() == ["v3", "v4", "v5"]
+    assert service.list_migrations() == ["v3", "v4", "v3", "v5"]
 
 
 def remove_everything(service, terminal):

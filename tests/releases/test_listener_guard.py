@@ -31,6 +31,14 @@ REFUSED = (
 )
 
 
+def select(template, is_wanted):
+    """Return some of the template's resources, without their dependencies on the others."""
+    resources = {name: body for name, body in template["Resources"].items() if is_wanted(name)}
+    for resource in resources.values():
+        resource["DependsOn"] = list(filter(is_wanted, resource.get("DependsOn", ())))
+    return resources
+
+
 class Balancing:
     """The load balancer of the service's stack, without its tasks."""
 
@@ -38,7 +46,9 @@ class Balancing:
         self.world, self.name = world, f"g{uuid.uuid4().hex[:6]}"
         self.client, self.engine = world.client("cloudformation"), engine
         self.folders = assemblies([(ETCD.configuration, one) for one in FILES[engine]], print)
-        self.client.create_stack(**self._stack("network", self._template("network")))
+        network = self._template("network")
+        network["Resources"] = select(network, lambda name: "UpdateCheck" not in name)
+        self.client.create_stack(**self._stack("network", network))
 
     def _template(self, part, changed=False):
         whole = stacks(self.folders[changed])[f"guarded-{part}"]
@@ -49,13 +59,11 @@ class Balancing:
         return {"StackName": f"{self.name}-{part}", "TemplateBody": json.dumps(kept)}
 
     def deploy(self, how, *, changed=False, guard=True, sticky=True, team="one"):
-        resources = {
-            name: one
-            for name, one in self._template("service", changed)["Resources"].items()
-            if name.startswith("LoadBalancing") and (guard or "Guard" not in name)
-        }
+        resources = select(
+            self._template("service", changed),
+            lambda name: name.startswith("LoadBalancing") and (guard or "Guard" not in name),
+        )
         for one in resources.values():
-            one["DependsOn"] = [name for name in one.get("DependsOn", ()) if name in resources]
             properties = one["Properties"]
             for action in properties.get("DefaultActions", properties.get("Actions", ())):
                 action["ForwardConfig"]["TargetGroupStickinessConfig"]["Enabled"] = sticky

@@ -54,6 +54,7 @@ MOVED = {
     "design#8-an-operator-decides-what-loses-data": "design#8-recovery-requires-an-operator",
     "design#9-three-stacks-and-nothing-looked-up": "design#9-three-stacks-with-no-lookups",
     "engines#the-one-case-that-is-not-safe": "engines#when-a-rollback-can-lose-the-quorum",
+    "getting-started#changes-that-need-extra-care": "changes",
     "getting-started#slack": "monitoring#slack",
     "getting-started#systems": "try-it#other-systems",
     "guarantees#known-defects-of-the-guard": "guarantees#known-exceptions",

@@ -45,8 +45,13 @@ def exports(document: dict[str, Any]) -> set[str]:
     return {each["Export"]["Name"] for each in outputs if "Export" in each}
 
 
-def test_only_the_stack_of_deployments_changes() -> None:
+def test_only_the_deployment_stack_and_the_update_checks_change() -> None:
     before, after = (stacks(synthesized(ETCD, changed)) for changed in ({}, MOVED))
+    for template in (*before.values(), *after.values()):
+        resources = template["Resources"].items()
+        template["Resources"] = {
+            name: body for name, body in resources if "UpdateCheck" not in name
+        }
     assert {name for name in before if before[name] != after[name]} == {"sample-deployment"}
 
 
