@@ -30,6 +30,11 @@ inputs:
       Set to true to deploy the task settings that a stack update left pending. This keeps the
       serving image, unless you set image or source, or have changed service.image_tag.
     default: ""
+  skip-pre-deploy:
+    description: >-
+      Set to true to skip the pre-deploy steps, such as a migration that fails after a rollback.
+      Allowed only if the image is unchanged.
+    default: ""
   every-node:
     description: >-
       If each node has its own ECS service, set to true to copy your task-definition changes to
@@ -144,6 +149,7 @@ runs:
         QUORUMSHIFT_IRREVERSIBLE: ${{ inputs.irreversible }}
         QUORUMSHIFT_OVERRIDE_FREEZE: ${{ inputs.override-freeze }}
         QUORUMSHIFT_APPLY_SETTINGS: ${{ inputs.apply-settings }}
+        QUORUMSHIFT_SKIP_PRE_DEPLOY: ${{ inputs.skip-pre-deploy }}
         QUORUMSHIFT_EVERY_NODE: ${{ inputs.every-node }}
         QUORUMSHIFT_IGNORE_FIRING_ALARMS: ${{ inputs.ignore-firing-alarms }}
         QUORUMSHIFT_ALLOW_DEGRADED: ${{ inputs.allow-degraded }}

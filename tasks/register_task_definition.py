@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.usecases.revisions import Revisions, register_revision
+from quorumshift.usecases.serving_image import SKIP_REFUSAL, is_serving_image
 from tasks.wiring import answers_ping, wiring
 
 
@@ -16,10 +18,17 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
     Raises ``InvalidRequest`` if the image or the revision does not exist, if ECS could not start
     the image, if its nodes would vote by themselves, or if an irreversible deployment lies between
-    the revision and now.
+    the revision and now. Also raises it if a new image would skip its pre-deploy steps.
     """
     app = wiring()
     state = DeployState.read(event)
-    return register_revision(
+    change = register_revision(
         Revisions(app.definitions, app.images), state.request, state.build.image
     )
+    if state.pre_deploy or state.request.must_keep_image:
+        serving_image = app.definitions.image(change["from"])
+        if is_serving_image(app.images, change["image"], serving_image, change.get("serves", "")):
+            change["keepsImage"] = True
+        elif state.request.must_keep_image:
+            raise InvalidRequest(SKIP_REFUSAL)
+    return change

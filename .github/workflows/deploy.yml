@@ -34,6 +34,9 @@ on:
       allow-degraded:
         description: Deploy even if old nodes are missing or unhealthy
         type: boolean
+      skip-pre-deploy:
+        description: Skip the pre-deploy steps. Allowed only if the image is unchanged
+        type: boolean
 
 permissions: {}
 
@@ -93,6 +96,7 @@ jobs:
           deployment-config: ${{ inputs.deployment-config }}
           ignore-firing-alarms: ${{ inputs.ignore-firing-alarms }}
           allow-degraded: ${{ inputs.allow-degraded }}
+          skip-pre-deploy: ${{ inputs.skip-pre-deploy }}
       - if: steps.deploy.outcome == 'skipped'
         run: echo "::warning::Nothing was deployed. Set AWS_REGION, AWS_ROLE_ARN and STATE_MACHINE_ARN in the production environment (see docs/reference/github-actions.md)."
       # Upload the HTML report. Anyone with read access to the repository can open it.

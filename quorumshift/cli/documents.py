@@ -182,6 +182,7 @@ class Revision(_Revision, total=False):
     ``registered``: whether it was registered for this deployment.
     ``serves``: the digest that served before, if that revision names its image by a tag.
     ``moved``: the same revision is deployed again, but its tag names another image by now.
+    ``keepsImage``: the image is the serving one, so the pre-deploy steps may be skipped.
     ``warnings``: where it may differ from what was meant.
     ``unfit``: why ECS cannot make a rolling deployment that has begun one node at a time.
     ``beside``: in a rollback, the ARN of the revision that each other service gets.
@@ -191,6 +192,7 @@ class Revision(_Revision, total=False):
 
     serves: str
     moved: bool
+    keepsImage: bool
     warnings: list[str]
     unfit: str
     setups: dict[str, str]

@@ -112,6 +112,7 @@ _WEAKENING = frozenset(
             "--no-approval",
             "--no-irreversible",
             "--no-snapshot",
+            "--skip-pre-deploy",
         ),
         *("--now", "--override-freeze", "--replace", "--skip", "--skip-check", "--yes"),
     }

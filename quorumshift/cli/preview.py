@@ -33,6 +33,7 @@ from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Reque
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 from quorumshift.usecases.revisions import Choice, Revisions
+from quorumshift.usecases.serving_image import SKIP_REFUSAL, is_serving_image
 
 _NOT_BUILT = "(not built yet)"
 _LOOKS_BACK = 5
@@ -62,7 +63,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     active = None if hold else service.deployments.active()
     replaces = bool(active) and request.when_busy == REPLACE
     refusals, notes = ([], []) if replaces else _check_busy(service, request, active)
-    refusals += choice.refusals
+    refusals += choice.refusals or _check_skipped_steps(service, request, choice)
     refusals += _frozen(service, request)
     if choice.image and choice.image != service.definitions.image(live):
         notes += _rolled_back(service, choice.image)
@@ -155,6 +156,16 @@ def _warn_of_second_rollback(service: Service, request: Request, choice: Choice)
                 "run `quorumshift rollback --to REVISION`"
             ]
     return []
+
+
+def _check_skipped_steps(service: Service, request: Request, choice: Choice) -> list[str]:
+    """Return a refusal if a new image would skip its pre-deploy steps."""
+    if not request.must_keep_image:
+        return []
+    serving_image = service.definitions.image(choice.live)
+    if is_serving_image(service.images, choice.image, serving_image, choice.serving_digest):
+        return []
+    return [SKIP_REFUSAL]
 
 
 def _pre_deploy_notes(service: Service, request: Request) -> list[str]:

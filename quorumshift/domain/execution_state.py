@@ -96,6 +96,8 @@ class RevisionChange:
     image: str = ""
     serves: str = ""
     moved: Any = None
+    keeps_image: bool = False
+    """The image is the serving one. Only checked if pre-deploy steps run or are skipped."""
     unfit: str = ""
     """Why ECS cannot make a rolling deployment that has begun one node at a time."""
     beside: Mapping[str, str] = field(default_factory=dict)

@@ -78,3 +78,8 @@ def test_allow_degraded_is_only_sent_when_it_is_true():
 def test_apply_settings_is_only_sent_when_it_is_true():
     assert json.loads(read(apply_settings="true").input)["applySettings"] is True
     assert "applySettings" not in json.loads(read(apply_settings="false").input)
+
+
+def test_skip_pre_deploy_is_only_sent_when_it_is_true():
+    assert json.loads(read(skip_pre_deploy="true").input)["skipPreDeploy"] is True
+    assert "skipPreDeploy" not in json.loads(read(skip_pre_deploy="false").input)

@@ -95,6 +95,13 @@ def test_a_revision_whose_nodes_would_vote_by_themselves_is_refused_beforehand(w
     assert "JOIN=off" in refusal
 
 
+@pytest.mark.parametrize(("serving", "refused"), [(DIGEST, False), (f"sha256:{'9' * 64}", True)])
+def test_only_the_serving_image_may_skip_the_pre_deploy_steps(world, monkeypatch, serving, refused):
+    stub_revision(world, {"name": "app", "image": f"{REPOSITORY}@{serving}"})
+    refusals = gathered(monkeypatch, skip_pre_deploy=True).refusals
+    assert ("only if the image is unchanged" in " ".join(refusals)) is refused
+
+
 def pinned(images, image):
     containers = [{"name": name, "image": one} for name, one in images.items()]
     file = preview.DefinitionFile("taskdef.json", {"containerDefinitions": containers})

@@ -283,6 +283,8 @@ def what_a_dry_run_shows(stage: Stage) -> None:
     _, said = stage.run(0, *dry, "--image", "v1", "--description", "Fix it\n\nWhy.")
     assert f"account    123456789012 in {REGION}\nrequest    image v1 in" in said
     assert stage.json(0, "deploy", "--dry-run", "--apply-settings")["preview"]["changes"] == []
+    stage.run(0, "deploy", "--dry-run", "--apply-settings", "--skip-pre-deploy")
+    stage.run(4, *dry, "--image", "v1", "--skip-pre-deploy")
     slow = ("--deployment-config", "CodeDeployDefault.ECSLinear10PercentEvery1Minutes")
     _, said = stage.run(0, "rollback", "--dry-run", *slow)
     assert "shifting traffic back takes 9 min; add --now" in said
@@ -649,7 +651,10 @@ STEPS = (
     ),
     Step(
         what_a_dry_run_shows,
-        uses=("deploy --dry-run --timeout --apply-settings", "rollback --dry-run --now --timeout"),
+        uses=(
+            "deploy --dry-run --timeout --apply-settings --skip-pre-deploy",
+            "rollback --dry-run --now --timeout",
+        ),
     ),
     Step(the_account_is_asked, uses=(f"probe --yes --cluster --subnets --instance {USUAL}",)),
     Step(a_node_is_replaced, uses=(f"replace --yes --wait --no-wait {USUAL}",)),

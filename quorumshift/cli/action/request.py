@@ -175,6 +175,8 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
     request: dict[str, object] = {key: text.strip() for key, text in given.items() if text}
     if _flag(environment, "apply-settings"):
         request["applySettings"] = True
+    if _flag(environment, "skip-pre-deploy"):
+        request["skipPreDeploy"] = True
     if (irreversible := _flag(environment, "irreversible")) is not None:
         request["irreversible"] = irreversible
     if _flag(environment, "every-node"):  # only then: older stacks refuse the key

@@ -87,6 +87,13 @@ def add_to(command: Any) -> None:
         "changed service.image_tag",
     )
     command.add_argument(
+        "--skip-pre-deploy",
+        action="store_true",
+        help="skip the pre-deploy steps, for example to change a setting after a rollback, when "
+        "the old image's migration fails on the newer schema. Allowed only if the image is "
+        "unchanged",
+    )
+    command.add_argument(
         "--every-node",
         action="store_true",
         help="when each node has its own ECS service, copy your --task-definition changes, such "
@@ -210,6 +217,7 @@ def run(options: argparse.Namespace) -> int:
         "image": options.image,
         "taskDefinition": None if file else options.task_definition,
         "applySettings": options.apply_settings or None,
+        "skipPreDeploy": options.skip_pre_deploy or None,
         "everyNode": options.every_node or None,
         "ignoreFiringAlarms": options.ignore_firing_alarms or None,
         "irreversible": options.irreversible,

@@ -71,6 +71,11 @@ _WITHOUT_SNAPSHOT = (
     "To roll back without a snapshot, repeat the rollback with --no-snapshot (skipSnapshot in a "
     "request)."
 )
+_WITHOUT_PRE_DEPLOY = (
+    "This deployment keeps the serving image, whose migration can fail if a newer version has "
+    "already migrated the database. If the steps aren't needed, deploy again with "
+    "--skip-pre-deploy (skipPreDeploy in a request, skip-pre-deploy in the GitHub action)."
+)
 TIMELINE = "show this execution's timeline"
 REPLACED_HEADLINE = Headline(Event.SUPERSEDED, "replaced")
 ROLLED_BACK_HEADLINE = Headline(Event.ROLLED_BACK, "rolled back")
@@ -188,6 +193,8 @@ class Messages:
             advice = _STARTED_LATER
         if state.saving_snapshot and _may_be_rollback(state):
             advice = f"{advice} {_WITHOUT_SNAPSHOT}".lstrip()
+        if failure.code == "PreDeployFailed" and state.revision.keeps_image and not state.commit:
+            advice = f"{advice} {_WITHOUT_PRE_DEPLOY}".lstrip()
         if touched:
             advice = _REPAIRS.get(failure.code) or f"{self.how_to_check} {advice}".rstrip()
             stop = for_execution(state, "stop", "stop the deployment if it is still running")

@@ -20,13 +20,13 @@ _LONGEST_TEXT = 256
 
 KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
-    *("applySettings", "updateSidecars"),
+    *("applySettings", "updateSidecars", "skipPreDeploy"),
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
     *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms", "allowDegraded"),
 )
 _WEAKENING = (
     *("ignoreAlarms", "ignoreFiringAlarms", "overrideFreeze", "skipSnapshot", "skipBake"),
-    "allowDegraded",
+    *("allowDegraded", "skipPreDeploy"),
 )
 """Keys that switch a safeguard off. They are never suggested."""
 _SOURCE_KEYS = ("repository", "commit")
@@ -97,6 +97,7 @@ class Request:
     ``ignore_firing_alarms``: alarms that fire before the deployment starts don't roll it back.
     ``allow_degraded``: the old nodes of a blue/green deployment need only a quorum.
     ``update_sidecars``: containers with the same image as the service's also get the new image.
+    ``skip_pre_deploy``: run no pre-deploy steps. The image must be the one that is serving.
     """
 
     deployment_config: str
@@ -120,6 +121,7 @@ class Request:
     ignore_firing_alarms: bool | None = None
     allow_degraded: bool | None = None
     update_sidecars: bool | None = None
+    skip_pre_deploy: bool | None = None
 
     @property
     def has_image(self) -> bool:
@@ -146,7 +148,13 @@ class Request:
     def runs_pre_deploy(self) -> bool:
         """Whether pre-deploy steps apply. An old image's migration can fail on a newer database,
         and that must block neither a rollback nor maintenance."""
-        return not (self.is_rollback or self.is_maintenance)
+        return not (self.is_rollback or self.is_maintenance or self.skip_pre_deploy)
+
+    @property
+    def must_keep_image(self) -> bool:
+        """Whether the request is valid only for the serving image. A rollback skips the pre-deploy
+        steps anyway, so ``skip_pre_deploy`` doesn't restrict it."""
+        return bool(self.skip_pre_deploy) and not self.is_rollback
 
     @property
     def replaces_preparation(self) -> bool:
@@ -231,6 +239,7 @@ def parse_request(
         ignore_firing_alarms=_flag(value, "ignoreFiringAlarms") or None,
         allow_degraded=_flag(value, "allowDegraded") or None,
         update_sidecars=_read_update_sidecars(value) or None,
+        skip_pre_deploy=_read_skip_pre_deploy(value) or None,
     )
 
 
@@ -410,6 +419,16 @@ def _read_update_sidecars(value: Mapping[str, Any]) -> bool:
             "omit updateSidecars"
         )
     return update
+
+
+def _read_skip_pre_deploy(value: Mapping[str, Any]) -> bool:
+    skip = _flag(value, "skipPreDeploy")
+    if skip and "source" in value:
+        raise InvalidRequest(
+            "skipPreDeploy and source: cannot be used together, because a new image must run its "
+            "pre-deploy steps; remove one"
+        )
+    return skip
 
 
 def _narrow_alarm_override(value: dict[str, Any]) -> dict[str, Any]:
