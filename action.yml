@@ -15,6 +15,12 @@ inputs:
   region:
     description: The AWS Region of the state machine.
     required: true
+  config:
+    description: >-
+      The path of this service's quorumshift.toml. A blue/green deployment of a new version is
+      refused if the file has a safeguard, such as a migration, that the deployed stacks lack.
+      Without this input, the action compares ./quorumshift.toml and only logs a warning.
+    default: ""
   task-definition:
     description: >-
       The task definition to deploy: current, previous, family:revision, a revision's ARN, or the
@@ -140,6 +146,7 @@ runs:
         AWS_DEFAULT_REGION: ${{ inputs.region }}
         QUORUMSHIFT_HOME: ${{ github.action_path }}
         QUORUMSHIFT_STATE_MACHINE: ${{ inputs.state-machine }}
+        QUORUMSHIFT_CONFIG: ${{ inputs.config }}
         QUORUMSHIFT_TASK_DEFINITION: ${{ inputs.task-definition }}
         QUORUMSHIFT_IMAGE: ${{ inputs.image }}
         QUORUMSHIFT_PINNED_IMAGE: ${{ inputs.pinned-image }}

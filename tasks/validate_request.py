@@ -12,7 +12,7 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Validate the request in ``$.input``, and return the execution's initial data.
 
-    Raises ``InvalidRequest`` and ``DeploymentsFrozen``.
+    Raises ``InvalidRequest``, ``DeploymentRefused`` and ``DeploymentsFrozen``.
     """
     app = wiring()
     validator = RequestValidator(

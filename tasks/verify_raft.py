@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.usecases.required_safeguards import require_safeguards_for_revision
 from quorumshift.usecases.verifying import RaftVerifier
 from tasks.wiring import answers_ping, wiring
 
@@ -13,10 +14,11 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Wait until the cluster is healthy enough to deploy, and return ``$.verification``.
 
-    Raises ``ClusterUnsafe``, ``ClusterUnsettled`` and ``DeploymentActive``.
+    Raises ``ClusterUnsafe``, ``ClusterUnsettled``, ``DeploymentActive`` and ``DeploymentRefused``.
     """
     app = wiring()
     state = DeployState.read(event)
+    require_safeguards_for_revision(state, app.settings, lambda: app.alarms.describe())
     verifier = RaftVerifier(
         observer=app.observer.allow_degraded(state.allows_degraded),
         find_active_deployment=lambda: app.deployments.active(),

@@ -38,6 +38,7 @@ _COMMENT = (
     "(true: roll back a rolling deployment without a bake); everyNode (for clusters with one "
     "service per node); applySettings (true: deploy the task settings from a stack update); "
     "skipPreDeploy (true: skip the pre-deploy steps; only if the image is unchanged); "
+    "requireSafeguards (set by the GitHub action); "
     "irreversible (true: the old version cannot read the new version's data); "
     "approval (true to require manual approval, or a list of before-traffic and/or "
     "before-handover); overrideFreeze (the reason for deploying during a freeze); description; "

@@ -66,6 +66,10 @@ jobs:
           # third-party server's, instead of the pushed commit's image.
           PINNED_IMAGE: false
         run: |
+          # Refuse a commit that needs a stack update first, for example to add a migration.
+          if [ -e quorumshift.toml ]; then
+            echo "config=quorumshift.toml"
+          fi >>"$GITHUB_OUTPUT"
           if [ -e task-definition.json ] || [ "$PINNED_IMAGE" = true ]; then
             echo "task-definition=task-definition.json"
             echo "every-node=true"
@@ -87,6 +91,7 @@ jobs:
           state-machine: ${{ vars.STATE_MACHINE_ARN }}
           role-to-assume: ${{ vars.AWS_ROLE_ARN }}
           region: ${{ vars.AWS_REGION }}
+          config: ${{ steps.push.outputs.config }}
           source: ${{ steps.push.outputs.source }}
           task-definition: ${{ steps.push.outputs.task-definition || inputs.task-definition }}
           every-node: ${{ steps.push.outputs.every-node || inputs.every-node }}

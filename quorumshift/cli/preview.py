@@ -13,7 +13,7 @@ from quorumshift import registry
 from quorumshift.cli.definition_file import placeholder_containers, warn_of_unexpanded_variables
 from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
-from quorumshift.config.drift import UPDATE_STACKS, Drift
+from quorumshift.config.drift import Drift
 from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
@@ -30,6 +30,7 @@ from quorumshift.domain.request.images import with_digest, with_tag
 from quorumshift.domain.request.preview import Change, Preview, changes
 from quorumshift.domain.request.provenance import revision_number
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request, parse_request
+from quorumshift.domain.request.safeguards import UPDATE_STACKS
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 from quorumshift.usecases.revisions import Choice, Revisions

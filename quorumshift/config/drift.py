@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from dataclasses import asdict, dataclass, replace
+from pathlib import Path
 
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.reading import differences
+from quorumshift.config.reading import (
+    KEY,
+    _add_defaults,
+    _parse,
+    _take_format,
+    _upgrade,
+    differences,
+)
+from quorumshift.config.safeguards import safeguards_of_configuration
+from quorumshift.config.schema import Origin, read_tables
 from quorumshift.config.settings import Settings
 from quorumshift.domain.text import and_list
-
-UPDATE_STACKS = (
-    "update the stacks with `quorumshift synth` and `npx aws-cdk deploy --app cdk.out --all`"
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,35 +43,22 @@ class Drift:
         """Name the file's safeguards that wouldn't run, apart from those a request sets itself."""
         if self.deployed is None:
             return ""
-        missing = list(_find_missing(self.written, self.deployed, request_keys))
+        wanted = safeguards_of_configuration(self.written).without_overrides(request_keys)
+        missing = wanted.list_missing_from(safeguards_of_configuration(self.deployed))
         if not missing:
             return ""
         return f"{self.file} has safeguards that the deployed stacks lack: {and_list(missing)}"
 
 
-def _find_missing(
-    written: Configuration, deployed: Configuration, request_keys: Collection[str]
-) -> Iterator[str]:
-    for check in written.checks:
-        if all(replace(other, seconds=check.seconds) != check for other in deployed.checks):
-            yield f'{"pre-deploy step" if check.is_pre_deploy else "check"} "{check.name}"'
-    wanted, actual = written.deployment, deployed.deployment
-    lacks = {
-        "deployment.approve": "approval" not in request_keys
-        and set(wanted.approve) - set(actual.approve),
-        "deployment.irreversible": "irreversible" not in request_keys
-        and wanted.irreversible
-        and not actual.irreversible,
-        "deployment.freeze": "overrideFreeze" not in request_keys
-        and set(wanted.freeze) - set(actual.freeze),
-        "deployment.bake_minutes": wanted.bake_minutes and not actual.bake_minutes,
-        "alarms.own": set(written.alarms.own) - set(deployed.alarms.own),
-        "trial.requests": written.trial.requests and not deployed.trial.requests,
-        "raft.snapshot_days": written.raft.snapshot_days and not deployed.raft.snapshot_days,
-        "raft.tolerance": written.raft.tolerance > deployed.raft.tolerance,
-        "raft.minimum_voters": written.raft.minimum_voters > deployed.raft.minimum_voters,
-    }
-    yield from (key for key, is_missing in lacks.items() if is_missing)
+def load_for_comparison(path: Path) -> Configuration:
+    """Read a file without checking the rules between its keys, some of which need libraries that
+    a GitHub runner lacks. Raises ``InvalidConfiguration``."""
+    text, tables = _parse(path)
+    origin = Origin(str(path), text, frozenset(), KEY in tables)
+    if _take_format(tables, origin) is None:
+        _upgrade(tables, origin)
+    _add_defaults(tables)
+    return read_tables(Configuration, tables, origin)
 
 
 def apply_function_settings(written: Configuration, settings: Settings) -> Configuration:

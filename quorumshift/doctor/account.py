@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorumshift.config.drift import UPDATE_STACKS
 from quorumshift.doctor.checks import NOT_CREATED, Checklist, Fact, PendingStacks, check, listed
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.pasting import secret
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.service import read_service
+from quorumshift.domain.request.safeguards import UPDATE_STACKS
 
 BOOTSTRAP = "/cdk-bootstrap/hnb659fds/version"
 """The parameter with the version of the CDK's bootstrap stack (AWS CDK,

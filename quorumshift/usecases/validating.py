@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.config.checks import analysis_minutes, list_command_timeouts
+from quorumshift.config.safeguards import safeguards_of_settings
 from quorumshift.config.settings import Settings
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.budgets import (
@@ -28,6 +29,7 @@ from quorumshift.domain.request.request import (
     parse_request,
 )
 from quorumshift.ports.system import Clock
+from quorumshift.usecases.required_safeguards import require_safeguards_for_image
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,14 +45,18 @@ class RequestValidator:
         """Validate the request, and return the execution's initial data.
 
         The state machine branches on whether ``skipped``, ``snapshot``, ``preDeploy`` and
-        ``commandStep`` are present. Raises ``InvalidRequest`` and ``DeploymentsFrozen``.
+        ``commandStep`` are present. The GitHub action reads ``safeguards``. Raises
+        ``InvalidRequest``, ``DeploymentRefused`` and ``DeploymentsFrozen``.
         """
         settings = self.settings
         request = self._parse_request(execution_input)
+        safeguards = safeguards_of_settings(settings)
+        require_safeguards_for_image(request, safeguards)
         freeze = why_frozen(settings.freezes, settings.freeze_time_zone, self.clock.now())
         data: dict[str, Any] = {
             "request": {key: value for key, value in to_json(request).items() if value is not None},
             "execution": execution,
+            "safeguards": to_json(safeguards),
         }
         if skip_reason := self._find_skip_reason(request, freeze):
             data["skipped"] = skip_reason

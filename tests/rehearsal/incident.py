@@ -125,6 +125,7 @@ def push(folder):
     """Push to ``release``, with the repository's own workflow and configuration."""
     file = ROOT / "quorumshift.toml"
     inputs = inputs_of_push(load(file).github.repository, COMMIT, folder)
+    (folder / inputs["config"]).write_bytes(file.read_bytes())
 
     def begin(now):
         return StartedByAction(now, Runner(folder, now.world, every_seconds=15), inputs)

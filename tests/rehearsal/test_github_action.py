@@ -122,6 +122,19 @@ def test_a_file_is_registered_once_and_a_commit_message_is_a_description(runner,
     assert "::warning" not in runner.told
 
 
+@pytest.mark.parametrize("config", ["", "quorumshift.toml"])
+def test_the_configuration_file_is_compared_once_and_sent_only_with_config(
+    runner, world, machine, config
+):
+    (runner.folder / "quorumshift.toml").write_bytes((ROOT / "quorumshift.toml").read_bytes())
+    definition = states({"Type": "Succeed"}, "Deployed")
+    definition["CreateDeployment"]["Result"] = {**CREATED, "request": {}, "safeguards": {}}
+    assert runner.run(machine(definition), image="v2", config=config) == 0
+    assert runner.told.count("::quorumshift.toml has safeguards that the deployed stacks lack") == 1
+    request = json.loads(ended(world, runner.outputs["execution-arn"])["input"])
+    assert ("requireSafeguards" in request) is bool(config)
+
+
 def test_a_refusal_has_its_own_code(runner: Runner, machine: Machines) -> None:
     assert runner.run(machine({"Failed": fail("2 of 3 voters are healthy")})) == 4
     assert "(AlarmActive; nothing was changed)::2 of 3 voters" in runner.told

@@ -11,6 +11,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_execution
 from quorumshift.cli.action.aws_cli import PATIENCE, CallFailed, History, call, patiently, register
+from quorumshift.cli.action.configuration import FileSafeguards, explain_old_stacks, read_safeguards
 from quorumshift.cli.action.images import explain_refusal
 from quorumshift.cli.action.job import add_to_summary, set_output
 from quorumshift.cli.action.request import Asked, BadInput
@@ -56,16 +57,21 @@ class ExecutionFollower:
         self._chronicle = Timeline()
         self._events: list[Event] = []
         self._execution: Execution | None = None
+        self._file_to_compare: FileSafeguards | None = None
 
     def start(self) -> None:
         """Start the execution, or find the one that this run has started already.
 
-        Raises ``CallFailed``, and ``BadInput`` if the existing one has a different input.
+        Raises ``CallFailed``, and ``BadInput`` if the configuration file is invalid or the existing
+        execution has a different input.
         """
         if self._asked.names_nothing:
             self._log.warning("Redeploying the current revision", _NOTHING_NAMED)
         for warning in self._asked.warnings:
             self._log.warning("Check the task definition", warning)
+        self._file_to_compare = read_safeguards(self._asked)
+        if self._file_to_compare:
+            self._asked = self._file_to_compare.add_to_request(self._asked)
         current = int(self._environment.get("GITHUB_RUN_ATTEMPT") or 1)
         attempt = attempt_to_follow(self._asked, current, self._every)
         self._asked = self._asked.for_attempt(attempt)
@@ -136,9 +142,18 @@ class ExecutionFollower:
                 self._events += events
                 news = [one for event in events for one in self._chronicle.take(event)]
                 self._log.show(news, self._chronicle.chapter)
+                self._warn_of_missing_safeguards()
                 if not self._execution.running or until(self._chronicle.place.document):
                     return self._record(self._execution)
             time.sleep(self._every)
+
+    def _warn_of_missing_safeguards(self) -> None:
+        """Compare the configuration file once, as soon as the request has been validated."""
+        data = self._chronicle.place.document
+        if self._file_to_compare and "request" in data:
+            if warning := self._file_to_compare.describe_difference(data):
+                self._log.warning("Check the stacks", warning)
+            self._file_to_compare = None
 
     def finish(self, found: Document) -> int:
         """Write the summary and the outputs, and return the exit code."""
@@ -159,9 +174,8 @@ class ExecutionFollower:
         else:
             self._log.error(titled(found), found["cause"])
             commit = self._environment.get("GITHUB_SHA", "")
-            if advice := explain_refusal(
-                json.loads(self._asked.input), str(found["cause"]), commit
-            ):
+            request, cause = json.loads(self._asked.input), str(found["cause"])
+            if advice := explain_old_stacks(cause) or explain_refusal(request, cause, commit):
                 self._log.error("quorumshift", advice)
             self._log.say(again)
         return code_of(ending)

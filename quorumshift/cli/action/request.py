@@ -43,6 +43,7 @@ class Asked:
     ``wait``: on which side of another step's deployment this one is; empty: it deploys itself.
     ``outcome``: how that other step has ended.
     ``warnings``: likely mistakes in the task definition file.
+    ``config``: the path of the service's configuration file, or empty.
     """
 
     machine: str
@@ -54,6 +55,7 @@ class Asked:
     outcome: str = ""
     skip_queue: bool = False
     warnings: tuple[str, ...] = ()
+    config: str = ""
 
     def naming(self, revision: str) -> Asked:
         """Return the inputs with their task definition file replaced by its registered revision."""
@@ -110,6 +112,9 @@ def asked(environment: Mapping[str, str]) -> Asked:
     skip_queue = bool(_flag(environment, "skip-queue"))
     if skip_queue and wait != BEFORE:
         raise BadInput("skip-queue: move this input to the step that has wait: before")
+    config = environment.get("QUORUMSHIFT_CONFIG", "").strip()
+    if wait and config:
+        raise BadInput("wait: cannot be combined with deployment inputs; remove config")
     if wait or outcome:
         _check_waiting(wait, outcome, request)
         return Asked(machine, name, "{}", "", wait=wait, outcome=outcome, skip_queue=skip_queue)
@@ -130,7 +135,7 @@ def asked(environment: Mapping[str, str]) -> Asked:
         warnings += warn_of_unexpanded_variables(definition, file)
         if not (has_image or is_pinned):
             warnings += warn_of_unchanged_image(definition, file, environment)
-    plain = Asked(machine, name, json.dumps(request, sort_keys=True), "", definition)
+    plain = Asked(machine, name, json.dumps(request, sort_keys=True), "", definition, config=config)
     return replace(plain, console=execution_page(plain.execution), warnings=tuple(warnings))
 
 

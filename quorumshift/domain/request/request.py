@@ -10,9 +10,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.approval import APPROVALS, BEFORE_TRAFFIC
 from quorumshift.domain.deployment.strategy import minutes_in_all
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.request.safeguards import Safeguards
 
 LONGEST_DESCRIPTION = 200
 """CodeDeploy takes 256 characters; the rest is for the execution's mark."""
@@ -20,7 +22,7 @@ _LONGEST_TEXT = 256
 
 KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
-    *("applySettings", "updateSidecars", "skipPreDeploy"),
+    *("applySettings", "updateSidecars", "skipPreDeploy", "requireSafeguards"),
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
     *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms", "allowDegraded"),
 )
@@ -98,6 +100,7 @@ class Request:
     ``allow_degraded``: the old nodes of a blue/green deployment need only a quorum.
     ``update_sidecars``: containers with the same image as the service's also get the new image.
     ``skip_pre_deploy``: run no pre-deploy steps. The image must be the one that is serving.
+    ``require_safeguards``: a new version is refused unless the stacks have these safeguards.
     """
 
     deployment_config: str
@@ -122,6 +125,7 @@ class Request:
     allow_degraded: bool | None = None
     update_sidecars: bool | None = None
     skip_pre_deploy: bool | None = None
+    require_safeguards: Safeguards | None = None
 
     @property
     def has_image(self) -> bool:
@@ -240,6 +244,7 @@ def parse_request(
         allow_degraded=_flag(value, "allowDegraded") or None,
         update_sidecars=_read_update_sidecars(value) or None,
         skip_pre_deploy=_read_skip_pre_deploy(value) or None,
+        require_safeguards=_read_safeguards(value),
     )
 
 
@@ -429,6 +434,17 @@ def _read_skip_pre_deploy(value: Mapping[str, Any]) -> bool:
             "pre-deploy steps; remove one"
         )
     return skip
+
+
+def _read_safeguards(value: Mapping[str, Any]) -> Safeguards | None:
+    if "requireSafeguards" not in value:
+        return None
+    try:
+        return from_json(Safeguards, value["requireSafeguards"])
+    except ValueError as error:
+        raise InvalidRequest(
+            f"requireSafeguards: {error}; omit this key, which is for the GitHub action"
+        ) from None
 
 
 def _narrow_alarm_override(value: dict[str, Any]) -> dict[str, Any]:

@@ -1,0 +1,92 @@
+"""Checks that the deployed stacks have the safeguards in the checkout's configuration file.
+
+The job's role can only start and read executions. So the request carries the safeguards that the
+state machine must enforce, and the execution's data reports the deployed ones for a warning.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from quorumshift.cli.action.request import Asked, BadInput
+from quorumshift.config.drift import load_for_comparison
+from quorumshift.config.safeguards import safeguards_of_configuration
+from quorumshift.domain.data import from_partial_json, to_json
+from quorumshift.domain.releases import UPGRADE
+from quorumshift.domain.request.request import PREVIOUS
+from quorumshift.domain.request.safeguards import Safeguards
+from quorumshift.domain.text import and_list
+
+_DEFAULT_FILE = "quorumshift.toml"
+
+
+@dataclass(frozen=True, slots=True)
+class FileSafeguards:
+    """The ``safeguards`` in the file at ``path``, or the ``error`` that prevented reading them."""
+
+    path: str
+    safeguards: Safeguards | None = None
+    is_required: bool = False
+    error: str = ""
+
+    def add_to_request(self, inputs: Asked) -> Asked:
+        """Return the inputs, with the safeguards in their request if they must be enforced."""
+        if not self.is_required:
+            return inputs
+        request = json.loads(inputs.input) | {"requireSafeguards": to_json(self.safeguards)}
+        return replace(inputs, input=json.dumps(request, sort_keys=True))
+
+    def describe_difference(self, execution_data: Mapping[str, Any]) -> str:
+        """Return a warning about an execution whose request is valid, or an empty string."""
+        if self.safeguards is None or "safeguards" not in execution_data:
+            reason = self.error or "the stacks are older than this action"
+            return f"Cannot confirm that the stacks have the safeguards in {self.path}: {reason}."
+        deployed = from_partial_json(Safeguards, execution_data["safeguards"])
+        if missing := self.safeguards.list_missing_from(deployed):
+            return (
+                f"{self.path} has safeguards that the deployed stacks lack: {and_list(missing)}. "
+                "They won't apply until you update the stacks. If this file describes another "
+                "environment, set the config input to the right file."
+            )
+        return ""
+
+
+def read_safeguards(inputs: Asked) -> FileSafeguards | None:
+    """Read the file in the ``config`` input, or else the default file if it exists.
+
+    Raises ``BadInput`` if the input's file is invalid, unless the request may be a rollback.
+    """
+    if not inputs.config and not Path(_DEFAULT_FILE).exists():
+        return None
+    path, request = inputs.config or _DEFAULT_FILE, json.loads(inputs.input)
+    try:
+        configuration = load_for_comparison(Path(path))
+        safeguards = safeguards_of_configuration(configuration).without_overrides(request)
+    except Exception as error:  # noqa: BLE001 # no mistake in the file may block a rollback
+        is_new_version = inputs.definition or request.keys() & {"image", "source", "applySettings"}
+        if inputs.config and is_new_version:
+            raise BadInput(f"config: {error}") from None
+        return FileSafeguards(path, error=str(error))
+    if configuration.layout.brings_hooks:  # such a service gets its alarms only when it's deployed
+        safeguards = replace(safeguards, alarms=None)
+    # As in the CLI, a guard's differences only cause a warning. Older stacks reject the key, so a
+    # rollback must not send it.
+    is_blue_green = configuration.layout.has_load_balancer
+    is_rollback = request.get("taskDefinition") == PREVIOUS
+    return FileSafeguards(
+        path, safeguards, is_required=bool(inputs.config) and is_blue_green and not is_rollback
+    )
+
+
+def explain_old_stacks(cause: str) -> str:
+    """Return advice if the stacks rejected ``requireSafeguards``, or an empty string."""
+    if "requireSafeguards: unknown key" not in cause:
+        return ""
+    return (
+        "The service's stacks are older than this action, and can't check the configuration file. "
+        f"Either {UPGRADE}, or remove the config input."
+    )

@@ -1,0 +1,49 @@
+"""Extracts the safeguards from a configuration, or from a Lambda function's settings."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from quorumshift.config.checks import OwnCheck
+from quorumshift.config.settings import Settings
+from quorumshift.domain.data import to_json
+from quorumshift.domain.request.safeguards import Safeguards
+
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+
+
+def safeguards_of_settings(settings: Settings) -> Safeguards:
+    """Return the deployed safeguards, except for the alarms, which the settings don't list."""
+    return Safeguards(
+        steps={step.name: _hash(step) for step in settings.checks if step.is_pre_deploy},
+        checks={check.name: _hash(check) for check in settings.checks if not check.is_pre_deploy},
+        approve=settings.approve,
+        irreversible=settings.irreversible,
+        freeze=tuple(filter(None, settings.freezes.split("; "))),
+        bake=bool(settings.bake_minutes),
+        trial=bool(settings.trial_requests),
+        snapshots=bool(settings.snapshots),
+        tolerance=settings.policy.tolerance,
+        minimum_voters=settings.policy.minimum_voters,
+    )
+
+
+def safeguards_of_configuration(configuration: Configuration) -> Safeguards:
+    """Return the safeguards that stacks with this configuration would have."""
+    return replace(
+        safeguards_of_settings(Settings.unprovisioned(configuration)),
+        alarms=configuration.alarms.own,
+        snapshots=bool(configuration.raft.snapshot_days),
+    )
+
+
+def _hash(check: OwnCheck) -> str:
+    """Hash a check without its timeout. Defaults are left out too, so that an action and stacks
+    from different releases still agree after a key is added."""
+    defaults = to_json(OwnCheck("", seconds=check.seconds))
+    values = {key: value for key, value in to_json(check).items() if value != defaults[key]}
+    return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:12]

@@ -1,0 +1,59 @@
+"""Refuses a new version if the stacks lack a safeguard that its request requires.
+
+The GitHub action's role can't read the stacks, so the action sends its configuration file's
+safeguards as ``requireSafeguards``. They're checked twice. A new image is refused before it's built
+or replaces another deployment. The alarms and the serving revision are known only later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+
+from quorumshift.config.safeguards import safeguards_of_settings
+from quorumshift.config.settings import Settings
+from quorumshift.domain.deployment.progress import Alarm
+from quorumshift.domain.errors import DeploymentRefused
+from quorumshift.domain.execution_state import DeployState, RevisionChange
+from quorumshift.domain.request.provenance import revision_number
+from quorumshift.domain.request.request import Request
+from quorumshift.domain.request.safeguards import UPDATE_STACKS, Safeguards
+from quorumshift.domain.text import and_list
+
+
+def require_safeguards_for_image(request: Request, deployed: Safeguards) -> None:
+    """Raise ``DeploymentRefused`` if the request's image or commit would miss a safeguard."""
+    if request.require_safeguards and request.has_image:
+        _require(request.require_safeguards, deployed)
+
+
+def require_safeguards_for_revision(
+    state: DeployState, settings: Settings, read_alarms: Callable[[], Iterable[Alarm]]
+) -> None:
+    """Raise ``DeploymentRefused`` if the chosen revision is new and would miss a safeguard."""
+    request = state.known_request
+    if not (request and request.require_safeguards and _is_new_version(request, state.revision)):
+        return
+    deployed = safeguards_of_settings(settings)
+    if request.require_safeguards.alarms:
+        deployed = replace(deployed, alarms=tuple(alarm.name for alarm in read_alarms()))
+    _require(request.require_safeguards, deployed)
+
+
+def _is_new_version(request: Request, revision: RevisionChange) -> bool:
+    if request.is_rollback:
+        return False
+    if request.has_image or revision.moved:
+        return True
+    # The action has no asServed input, so naming an older revision is how it rolls further back.
+    if request.task_definition and ":" in request.task_definition:
+        return revision_number(request.task_definition) > revision_number(revision.old)
+    return bool(request.apply_settings) and revision.new != revision.old
+
+
+def _require(required: Safeguards, deployed: Safeguards) -> None:
+    if missing := required.list_missing_from(deployed):
+        raise DeploymentRefused(
+            "the configuration file has safeguards that the deployed stacks lack: "
+            f"{and_list(missing)}. Either {UPDATE_STACKS}, or undo that edit to deploy without them"
+        )

@@ -1,0 +1,168 @@
+"""A job doesn't silently deploy a commit whose safeguards the stacks lack."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from awsstage.testing.isolation import NO_ACCOUNT
+from quorumshift.cli.action.configuration import explain_old_stacks, read_safeguards
+from quorumshift.cli.action.request import BadInput, asked
+from quorumshift.config import load
+from quorumshift.config.safeguards import safeguards_of_configuration, safeguards_of_settings
+from quorumshift.config.settings import Settings
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.request.request import parse_request
+from quorumshift_rehearsal.samples import ETCD, ROOT
+from tests.crash.aws import ALARM
+from tests.life.simulation import SimulatedService
+from tests.rehearsal.push_workflow import inputs_of_push
+
+FILE = "quorumshift.toml"
+MACHINE = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-deploy"
+SEED = '\n[[checks]]\nname = "seed"\nwhen = "pre-deploy"\nfunction = "seed"\n'
+CONFIGURATION = """format = 3
+service = {name = "sample", port = 8080}
+load_balancer = {plain_http = true}
+raft = {dialect = "etcd", snapshot_days = 0}
+trial = {requests = 0}
+"""
+
+
+@pytest.fixture(autouse=True)
+def checkout(tmp_path, monkeypatch):
+    """The commit adds the step "seed", which the simulated stacks don't have."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("tests.rehearsal.push_workflow.ROOT", tmp_path)
+    Path(FILE).write_text(CONFIGURATION + SEED)
+
+
+@pytest.fixture(params=["codedeploy", "ecs"])
+def service(request):
+    simulated = SimulatedService(request.param)
+    with simulated.running():
+        yield simulated
+
+
+def read_inputs(**inputs):
+    variables = {f"QUORUMSHIFT_{name.upper()}": value for name, value in inputs.items()}
+    return asked({"GITHUB_RUN_ID": "7", "QUORUMSHIFT_STATE_MACHINE": MACHINE, **variables})
+
+
+def run_job(service, expected_end, **given):
+    """Return the cause of the job's failure, or else its warning."""
+    inputs = read_inputs(**given)
+    file = read_safeguards(inputs)
+    execution = service.start(**json.loads(file.add_to_request(inputs).input))
+    service.expect_end(execution, expected_end)
+    service.sleep(60)
+    return execution.ended.cause or file.describe_difference(execution.data)
+
+
+@pytest.mark.extended
+def test_a_push_is_refused_if_the_stacks_lack_its_migration(service):
+    push = inputs_of_push("team/app", service.push_image(), Path.cwd())
+    revisions = len(service.source.revisions)
+    assert 'lack: pre-deploy step "seed"' in run_job(service, "Failed", **push)
+    assert (service.deployments, len(service.source.revisions)) == ({}, revisions)
+
+
+@pytest.mark.extended
+def test_a_push_deploys_without_a_warning_if_the_stacks_have_its_safeguards(service):
+    step = SEED.replace("seed", "migrate")
+    Path(FILE).write_text(f'{CONFIGURATION}alarms.own = ["{ALARM}"]{step}')
+    assert run_job(service, "Deployed", config=FILE, image=service.push_image()) == ""
+    assert service.migrations == ["v2"]
+
+
+@pytest.mark.extended
+def test_a_missing_alarm_is_refused_before_the_migration(service):
+    Path(FILE).write_text(f'{CONFIGURATION}alarms.own = ["payments"]')
+    assert "alarms.own" in run_job(service, "Failed", config=FILE, image=service.push_image())
+    assert service.migrations == []
+
+
+@pytest.mark.extended
+def test_new_settings_are_refused_unless_the_missing_step_is_skipped(service):
+    revision = service.update_stack("another database")
+    assert '"seed"' in run_job(service, "Failed", config=FILE, task_definition=revision)
+    assert '"seed"' in run_job(service, "Failed", config=FILE, apply_settings="true")
+    run_job(service, "Deployed", config=FILE, apply_settings="true", skip_pre_deploy="true")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("target", ["previous", "current", "older"])
+def test_a_job_without_config_and_a_rollback_only_warn(service, target):
+    revision = service.service.primary.revision if target == "older" else target
+    assert '"seed"' in run_job(service, "Deployed", image=service.push_image())
+    assert '"seed"' in run_job(service, "Deployed", config=FILE, task_definition=revision)
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        pytest.param({"image": "v2"}, id="without config"),
+        pytest.param({"config": FILE, "task_definition": "previous"}, id="rollback"),
+        pytest.param({"config": f"{ROOT}/tests/testdata/rolling.toml", "image": "v2"}, id="guard"),
+    ],
+)
+def test_a_job_that_only_warns_works_with_older_stacks(given):
+    inputs = read_inputs(**given)
+    file = read_safeguards(inputs)
+    assert file.add_to_request(inputs) == inputs
+    assert "older than this action" in file.describe_difference({"request": {}})
+
+
+def test_an_older_stacks_refusal_is_explained():
+    assert "remove the config input" in explain_old_stacks("requireSafeguards: unknown key; …")
+    assert explain_old_stacks("imag: unknown key; allowed: requireSafeguards") == ""
+
+
+def test_an_invalid_file_blocks_only_a_new_version_that_sets_config():
+    Path(FILE).write_text("[service")
+    with pytest.raises(BadInput, match=f"config: {FILE}"):
+        read_safeguards(read_inputs(config=FILE, image="v2"))
+    for given in ({"image": "v2"}, {"config": FILE, "task_definition": "sample:1"}):
+        assert "Cannot confirm" in read_safeguards(read_inputs(**given)).describe_difference({})
+
+
+def test_a_push_without_the_file_compares_nothing():
+    Path(FILE).unlink()
+    assert read_safeguards(read_inputs(**inputs_of_push("team/app", "v2", Path.cwd()))) is None
+
+
+def test_a_step_that_only_waits_rejects_config():
+    with pytest.raises(BadInput, match="remove config"):
+        read_inputs(wait="before", config=FILE)
+
+
+@pytest.mark.parametrize("value", [None, True, {"steps": ["migrate"]}])
+def test_malformed_safeguards_are_rejected(value):
+    with pytest.raises(InvalidRequest, match="requireSafeguards"):
+        parse_request({"requireSafeguards": value}, "config")
+
+
+@pytest.mark.parametrize(
+    ("edit", "is_missing"), [({"seconds": 60}, False), ({"command": ["/app", "up"]}, True)]
+)
+def test_a_step_with_another_command_is_missing_but_its_timeout_may_differ(edit, is_missing):
+    step = {"name": "migrate", "when": "pre-deploy", "command": ["/app"]}
+    variables = Settings.unprovisioned(load(ETCD.configuration, {"checks": [step]})).environment()
+    wanted = safeguards_of_configuration(load(ETCD.configuration, {"checks": [step | edit]}))
+    missing = wanted.list_missing_from(safeguards_of_settings(Settings.read(variables)))
+    assert ('pre-deploy step "migrate"' in missing) is is_missing
+
+
+@pytest.mark.extended
+def test_every_released_file_can_be_read_with_only_the_standard_library():
+    script = """
+import sys
+from quorumshift.cli.action.configuration import Asked, read_safeguards
+for path in sys.argv[1:]:
+    read_safeguards(Asked("", "", '{"image": "v2"}', "", config=path))
+"""
+    files = [ROOT / FILE, *ROOT.glob("tests/releases/*/*.toml")]
+    environment = {**NO_ACCOUNT, "PYTHONPATH": str(ROOT)}
+    subprocess.run([sys.executable, "-S", "-c", script, *files], env=environment, check=True)
