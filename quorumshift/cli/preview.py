@@ -18,6 +18,8 @@ from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.execution import ExecutionResult, ending
+from quorumshift.domain.messages.unfinished_release import warn_of_unfinished_release
 from quorumshift.domain.releases import ALWAYS_KNOWN
 from quorumshift.domain.request.containers import (
     PENDING_IMAGE,
@@ -115,7 +117,11 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         replaces=f"deployment {active}{_whose(service)}" if replaces else "",
         refusals=tuple(refusals),
         notes=tuple(notes),
-        warnings=(*_warn_of_second_rollback(service, request, choice), *choice.warnings),
+        warnings=(
+            *_warn_of_second_rollback(service, request, choice),
+            *_warn_of_needless_rollback(service, request, choice),
+            *choice.warnings,
+        ),
         account=service.account.id,
         region=service.account.region,
         asked=_asked(request, file),
@@ -157,6 +163,19 @@ def _warn_of_second_rollback(service: Service, request: Request, choice: Choice)
                 "run `quorumshift rollback --to REVISION`"
             ]
     return []
+
+
+def _warn_of_needless_rollback(service: Service, request: Request, choice: Choice) -> list[str]:
+    """Return a warning if this rollback would undo the version before the latest release."""
+    if not request.is_rollback or choice.base == choice.live:
+        return []
+    return warn_of_unfinished_release(_read_recent_states(service), choice.live, choice.base)
+
+
+def _read_recent_states(service: Service) -> Iterator[tuple[ExecutionResult, DeployState]]:
+    for execution in service.executions.newest(_LOOKS_BACK):
+        place = service.executions.place(execution.id)
+        yield ending(execution.status, place), DeployState.read(place.document)
 
 
 def _check_skipped_steps(service: Service, request: Request, choice: Choice) -> list[str]:

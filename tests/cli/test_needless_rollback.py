@@ -1,0 +1,87 @@
+"""``rollback`` warns if it would replace a good v2 because v3 isn't serving."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from quorumshift.cli.preview import _warn_of_needless_rollback
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.execution import ExecutionResult
+from quorumshift.domain.messages.unfinished_release import warn_of_unfinished_release
+from quorumshift.domain.request.request import Request
+from quorumshift.usecases.revisions import Choice
+from tests.crash.machines import DEPLOY
+from tests.life.simulation import SimulatedService
+
+
+def preview_warning(service, target):
+    """Preview a rollback, using the data of the simulated service's executions."""
+    executions = [one for one in service.machines.all.values() if one.machine == DEPLOY]
+    cli = Mock()
+    cli.executions.newest = lambda _: [Mock(id=one, status=one.status) for one in executions[::-1]]
+    cli.executions.place = lambda one: Mock(state=one.ended and one.ended.at, document=one.data)
+    choice = Choice(service.service.primary.revision, target, "v1")
+    return " ".join(_warn_of_needless_rollback(cli, Request("config", as_served=True), choice))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
+def test_the_preview_warns_while_a_release_migrates_and_after_it_has_rolled_back(engine):
+    service = SimulatedService(engine)
+    with service.running():
+        first = service.service.primary.revision
+        service.expect_end(service.start(image=service.push_image()), "Deployed")
+        service.sleep(60)
+        assert preview_warning(service, first) == ""
+
+        service.crashing.add("v3")
+        release = service.start(image=service.push_image())
+        service.wait_until(lambda: service.is_migrating, "the migration")
+        assert f"`quorumshift stop {release.name}`" in preview_warning(service, first)
+
+        service.expect_end(release, "RolledBack")
+        assert "has already been rolled back" in preview_warning(service, first)
+
+
+def execution(result, old="", new="", *, data=(), **request):
+    request = {"deploymentConfig": "config", **request}
+    state = {"request": request, "revision": {"from": old, "to": new}, **dict(data)}
+    return ExecutionResult(result), DeployState.read(state)
+
+
+ROLLED_BACK = execution("rolledBack", "app:2", "app:3")
+CREATED = {"deployment": {"id": "d-1"}}
+STOPPED = {**CREATED, "stop": {"wasRunning": True}}
+
+
+@pytest.mark.parametrize(
+    ("newest_first", "status"),
+    [
+        pytest.param([execution("running", image="v3")], "hasn't started", id="just started"),
+        pytest.param([execution("refused", "app:2", "app:3")], "ended", id="failed migration"),
+        pytest.param([execution("running", "app:2", "app:3", data=STOPPED)], "stopped", id="stop"),
+        pytest.param(
+            [execution("deployed", "app:2", "app:2"), ROLLED_BACK], "rolled back", id="canary since"
+        ),
+        pytest.param(
+            [execution("rolledBack", "app:2", "app:3", follow=True)], "rolled back", id="guarded"
+        ),
+    ],
+)
+def test_a_release_that_is_not_serving_causes_a_warning(newest_first, status):
+    (warning,) = warn_of_unfinished_release(newest_first, "app:2", "app:1")
+    assert status in warning
+
+
+@pytest.mark.parametrize(
+    "newest_first",
+    [
+        pytest.param([execution("deployed", "app:1", "app:2"), ROLLED_BACK], id="released since"),
+        pytest.param([execution("rolledBack", "app:1", "app:3")], id="another tool deployed since"),
+        pytest.param([execution("failed", "app:2", "app:3", data=CREATED)], id="held"),
+        pytest.param([execution("running", "app:2", "app:3", follow=True)], id="ECS is deploying"),
+        pytest.param([execution("refused", "app:2", "app:1", asServed=True)], id="second attempt"),
+    ],
+)
+def test_other_rollbacks_get_no_warning(newest_first):
+    assert warn_of_unfinished_release(newest_first, "app:2", "app:1") == []
