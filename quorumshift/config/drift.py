@@ -58,7 +58,8 @@ def load_for_comparison(path: Path) -> Configuration:
     if _take_format(tables, origin) is None:
         _upgrade(tables, origin)
     _add_defaults(tables)
-    return read_tables(Configuration, tables, origin)
+    configuration: Configuration = read_tables(Configuration, tables, origin)
+    return configuration
 
 
 def apply_function_settings(written: Configuration, settings: Settings) -> Configuration:
