@@ -15,6 +15,12 @@ inputs:
   region:
     description: The AWS Region of the state machine.
     required: true
+  config:
+    description: >-
+      The path of this service's quorumshift.toml. A blue/green deployment of a new version is
+      refused if the file has a safeguard, such as a migration, that the deployed stacks lack.
+      Without this input, the action compares ./quorumshift.toml and only logs a warning.
+    default: ""
   task-definition:
     description: >-
       The task definition to deploy: current, previous, family:revision, a revision's ARN, or the
@@ -29,6 +35,11 @@ inputs:
     description: >-
       Set to true to deploy the task settings that a stack update left pending. This keeps the
       serving image, unless you set image or source, or have changed service.image_tag.
+    default: ""
+  skip-pre-deploy:
+    description: >-
+      Set to true to skip the pre-deploy steps, such as a migration that fails after a rollback.
+      Allowed only if the image is unchanged.
     default: ""
   every-node:
     description: >-
@@ -135,6 +146,7 @@ runs:
         AWS_DEFAULT_REGION: ${{ inputs.region }}
         QUORUMSHIFT_HOME: ${{ github.action_path }}
         QUORUMSHIFT_STATE_MACHINE: ${{ inputs.state-machine }}
+        QUORUMSHIFT_CONFIG: ${{ inputs.config }}
         QUORUMSHIFT_TASK_DEFINITION: ${{ inputs.task-definition }}
         QUORUMSHIFT_IMAGE: ${{ inputs.image }}
         QUORUMSHIFT_PINNED_IMAGE: ${{ inputs.pinned-image }}
@@ -144,6 +156,7 @@ runs:
         QUORUMSHIFT_IRREVERSIBLE: ${{ inputs.irreversible }}
         QUORUMSHIFT_OVERRIDE_FREEZE: ${{ inputs.override-freeze }}
         QUORUMSHIFT_APPLY_SETTINGS: ${{ inputs.apply-settings }}
+        QUORUMSHIFT_SKIP_PRE_DEPLOY: ${{ inputs.skip-pre-deploy }}
         QUORUMSHIFT_EVERY_NODE: ${{ inputs.every-node }}
         QUORUMSHIFT_IGNORE_FIRING_ALARMS: ${{ inputs.ignore-firing-alarms }}
         QUORUMSHIFT_ALLOW_DEGRADED: ${{ inputs.allow-degraded }}

@@ -34,6 +34,9 @@ on:
       allow-degraded:
         description: Deploy even if old nodes are missing or unhealthy
         type: boolean
+      skip-pre-deploy:
+        description: Skip the pre-deploy steps. Allowed only if the image is unchanged
+        type: boolean
 
 permissions: {}
 
@@ -63,6 +66,10 @@ jobs:
           # third-party server's, instead of the pushed commit's image.
           PINNED_IMAGE: false
         run: |
+          # Refuse a commit that needs a stack update first, for example to add a migration.
+          if [ -e quorumshift.toml ]; then
+            echo "config=quorumshift.toml"
+          fi >>"$GITHUB_OUTPUT"
           if [ -e task-definition.json ] || [ "$PINNED_IMAGE" = true ]; then
             echo "task-definition=task-definition.json"
             echo "every-node=true"
@@ -84,6 +91,7 @@ jobs:
           state-machine: ${{ vars.STATE_MACHINE_ARN }}
           role-to-assume: ${{ vars.AWS_ROLE_ARN }}
           region: ${{ vars.AWS_REGION }}
+          config: ${{ steps.push.outputs.config }}
           source: ${{ steps.push.outputs.source }}
           task-definition: ${{ steps.push.outputs.task-definition || inputs.task-definition }}
           every-node: ${{ steps.push.outputs.every-node || inputs.every-node }}
@@ -93,6 +101,7 @@ jobs:
           deployment-config: ${{ inputs.deployment-config }}
           ignore-firing-alarms: ${{ inputs.ignore-firing-alarms }}
           allow-degraded: ${{ inputs.allow-degraded }}
+          skip-pre-deploy: ${{ inputs.skip-pre-deploy }}
       - if: steps.deploy.outcome == 'skipped'
         run: echo "::warning::Nothing was deployed. Set AWS_REGION, AWS_ROLE_ARN and STATE_MACHINE_ARN in the production environment (see docs/reference/github-actions.md)."
       # Upload the HTML report. Anyone with read access to the repository can open it.

@@ -13,11 +13,13 @@ from quorumshift import registry
 from quorumshift.cli.definition_file import placeholder_containers, warn_of_unexpanded_variables
 from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
-from quorumshift.config.drift import UPDATE_STACKS, Drift
+from quorumshift.config.drift import Drift
 from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.execution import ExecutionResult, ending
+from quorumshift.domain.messages.unfinished_release import warn_of_unfinished_release
 from quorumshift.domain.releases import ALWAYS_KNOWN
 from quorumshift.domain.request.containers import (
     PENDING_IMAGE,
@@ -30,9 +32,11 @@ from quorumshift.domain.request.images import with_digest, with_tag
 from quorumshift.domain.request.preview import Change, Preview, changes
 from quorumshift.domain.request.provenance import revision_number
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request, parse_request
+from quorumshift.domain.request.safeguards import UPDATE_STACKS
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 from quorumshift.usecases.revisions import Choice, Revisions
+from quorumshift.usecases.serving_image import SKIP_REFUSAL, is_serving_image
 
 _NOT_BUILT = "(not built yet)"
 _LOOKS_BACK = 5
@@ -62,7 +66,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     active = None if hold else service.deployments.active()
     replaces = bool(active) and request.when_busy == REPLACE
     refusals, notes = ([], []) if replaces else _check_busy(service, request, active)
-    refusals += choice.refusals
+    refusals += choice.refusals or _check_skipped_steps(service, request, choice)
     refusals += _frozen(service, request)
     if choice.image and choice.image != service.definitions.image(live):
         notes += _rolled_back(service, choice.image)
@@ -113,7 +117,11 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         replaces=f"deployment {active}{_whose(service)}" if replaces else "",
         refusals=tuple(refusals),
         notes=tuple(notes),
-        warnings=(*_warn_of_second_rollback(service, request, choice), *choice.warnings),
+        warnings=(
+            *_warn_of_second_rollback(service, request, choice),
+            *_warn_of_needless_rollback(service, request, choice),
+            *choice.warnings,
+        ),
         account=service.account.id,
         region=service.account.region,
         asked=_asked(request, file),
@@ -155,6 +163,29 @@ def _warn_of_second_rollback(service: Service, request: Request, choice: Choice)
                 "run `quorumshift rollback --to REVISION`"
             ]
     return []
+
+
+def _warn_of_needless_rollback(service: Service, request: Request, choice: Choice) -> list[str]:
+    """Return a warning if this rollback would undo the version before the latest release."""
+    if not request.is_rollback or choice.base == choice.live:
+        return []
+    return warn_of_unfinished_release(_read_recent_states(service), choice.live, choice.base)
+
+
+def _read_recent_states(service: Service) -> Iterator[tuple[ExecutionResult, DeployState]]:
+    for execution in service.executions.newest(_LOOKS_BACK):
+        place = service.executions.place(execution.id)
+        yield ending(execution.status, place), DeployState.read(place.document)
+
+
+def _check_skipped_steps(service: Service, request: Request, choice: Choice) -> list[str]:
+    """Return a refusal if a new image would skip its pre-deploy steps."""
+    if not request.must_keep_image:
+        return []
+    serving_image = service.definitions.image(choice.live)
+    if is_serving_image(service.images, choice.image, serving_image, choice.serving_digest):
+        return []
+    return [SKIP_REFUSAL]
 
 
 def _pre_deploy_notes(service: Service, request: Request) -> list[str]:
