@@ -4,19 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import asdict, dataclass, replace
-from pathlib import Path
 
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.reading import (
-    KEY,
-    _add_defaults,
-    _parse,
-    _take_format,
-    _upgrade,
-    differences,
-)
+from quorumshift.config.reading import differences
 from quorumshift.config.safeguards import safeguards_of_configuration
-from quorumshift.config.schema import Origin, read_tables
 from quorumshift.config.settings import Settings
 from quorumshift.domain.text import and_list
 
@@ -48,18 +39,6 @@ class Drift:
         if not missing:
             return ""
         return f"{self.file} has safeguards that the deployed stacks lack: {and_list(missing)}"
-
-
-def load_for_comparison(path: Path) -> Configuration:
-    """Read a file without checking the rules between its keys, some of which need libraries that
-    a GitHub runner lacks. Raises ``InvalidConfiguration``."""
-    text, tables = _parse(path)
-    origin = Origin(str(path), text, frozenset(), KEY in tables)
-    if _take_format(tables, origin) is None:
-        _upgrade(tables, origin)
-    _add_defaults(tables)
-    configuration: Configuration = read_tables(Configuration, tables, origin)
-    return configuration
 
 
 def apply_function_settings(written: Configuration, settings: Settings) -> Configuration:

@@ -79,6 +79,18 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
     return configuration
 
 
+def load_for_comparison(path: Path) -> Configuration:
+    """Read a file without checking the rules between its keys, some of which need libraries that
+    a GitHub runner lacks. Raises ``InvalidConfiguration``."""
+    text, tables = _parse(path)
+    origin = Origin(str(path), text, frozenset(), KEY in tables)
+    if _take_format(tables, origin) is None:
+        _upgrade(tables, origin)
+    _add_defaults(tables)
+    configuration: Configuration = read_tables(Configuration, tables, origin)
+    return configuration
+
+
 def load_raft(path: Path) -> Raft:
     """Read only ``[raft]``, to query nodes: it need not suffice for a deployment. Raises like
     :func:`load`."""

@@ -172,13 +172,12 @@ def fix_a_degraded_cluster(service, terminal):
 
 
 def scale_to_five(service, terminal):
+    terminal.run(
+        "aws ecs update-service --cluster orders-cluster --service orders --desired-count 5"
+    )
     if service.configuration.deployment.engine == "ecs":
-        terminal.edit_configuration({"service.desired_count": 5})
-        terminal.update_stacks()
-    else:
-        terminal.run(
-            "aws ecs update-service --cluster orders-cluster --service orders --desired-count 5"
-        )
+        assert "from 5 tasks to 3" in terminal.expect_refusal({"service.health_grace_seconds": 90})
+        terminal.update_stacks({"service.desired_count": 5})
 
 
 def retire_the_tasks(service):

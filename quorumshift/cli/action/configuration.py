@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.cli.action.request import Asked, BadInput
-from quorumshift.config.drift import load_for_comparison
+from quorumshift.config.reading import load_for_comparison
 from quorumshift.config.safeguards import safeguards_of_configuration
 from quorumshift.domain.data import from_partial_json, to_json
 from quorumshift.domain.releases import UPGRADE
