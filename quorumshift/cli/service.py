@@ -297,13 +297,14 @@ class Service(Wiring):
         """Describe the task settings that a stack update left pending. A failure only prints a
         warning, so that it can't hide the rest of ``status``."""
         from quorumshift.adapters.aws.account import readable_errors
-        from quorumshift.usecases.stack_settings import StackSettings
+        from quorumshift.usecases.stack_settings import ADVICE_LIMIT, StackSettings
 
         if self.configuration.adopt.service:
             return ""
         try:
             with readable_errors(self.names):
-                return StackSettings(self.definitions, self.definitions.live()).describe_pending()
+                stack = StackSettings(self.definitions, self.definitions.live(), ADVICE_LIMIT)
+                return stack.describe_pending()
         except QuorumshiftError as error:
             tell(f"Could not check for pending settings: {error}")
             return ""

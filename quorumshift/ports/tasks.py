@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -163,6 +163,9 @@ class TaskDefinitions(Protocol):
 
     def history(self) -> list[Deployed]:
         """The successful deployments, newest first."""
+
+    def recorded_numbers(self) -> Iterator[int]:
+        """The numbers of the revisions that our stack has recorded, from its current one back."""
 
     def latest_number(self) -> int:
         """The number of the latest active revision, or 0 if there is none."""

@@ -20,12 +20,12 @@ from quorumshift.domain.request.containers import (
 )
 from quorumshift.domain.request.images import digest_of, with_digest, with_tag
 from quorumshift.domain.request.preview import changes
-from quorumshift.domain.request.provenance import revision_number
+from quorumshift.domain.request.provenance import revision_number, shorten_arn
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, SCHEDULE, Request
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
 from quorumshift.usecases.stack_settings import (
-    APPLY_COMMAND,
+    ADVICE_LIMIT,
     StackSettings,
     list_changed_settings,
     summarize_settings,
@@ -82,13 +82,15 @@ class Revisions:
         definitions, image = self.definitions, built or request.image
         live = definitions.live()
         stack = StackSettings(definitions, live)
-        base, only_settings = self.choose_base(request, stack, has_image=request.has_image)
+        base, only_settings = self.choose_base(request, stack)
         choice = Choice(
             live, base, definitions.image(base), serving_digest=definitions.serving_digest(live)
         )
         refusal = definitions.why_self_promoting(base)
+        if request.apply_settings and stack.latest and not stack.owns_settings:
+            refusal = f"applySettings: {stack.explain_own_settings(stack.latest)}"
         # Pending settings can be older than an irreversible deployment without undoing it.
-        if not only_settings or revision_number(base) in stack.served:
+        if not only_settings:
             refusal = refusal or definitions.why_not_back(base)
         if request.task_definition:
             choice = self._choose_containers(choice, request)
@@ -116,7 +118,7 @@ class Revisions:
         if not definitions.is_active(base):
             choice = replace(choice, needs_copy=True)
             warnings.append(
-                f"{_shorten_arn(base)} was deregistered, so this deployment uses a copy of it"
+                f"{shorten_arn(base)} was deregistered, so this deployment uses a copy of it"
             )
         contents = self.render(choice, choice.image)
         if image:
@@ -142,11 +144,11 @@ class Revisions:
         if pending and choice.image != PENDING_IMAGE:
             raise InvalidRequest(
                 f"taskDefinition: the sidecar {pending[0]} has no image in "
-                f"{_shorten_arn(choice.base)}; set its image in the task definition file"
+                f"{shorten_arn(choice.base)}; set its image in the task definition file"
             )
         if pending and not request.has_image:
             raise InvalidRequest(
-                f"taskDefinition: {_shorten_arn(choice.base)} was registered from a file without "
+                f"taskDefinition: {shorten_arn(choice.base)} was registered from a file without "
                 "an image; add --image or --source (image or source in a request)"
             )
         names = find_containers(contents, choice.image)
@@ -155,23 +157,29 @@ class Revisions:
         return choice
 
     def warn_of_newer_revision(self, live: str) -> list[str]:
-        """Return a warning if the deployment leaves out a newer revision that changes more than the
-        image, such as one registered by Terraform or CloudFormation."""
-        for newer in self.definitions.newer_than(live)[:_MAX_NEWER_REVISIONS]:
-            if settings := list_changed_settings(self.definitions, live, newer):
-                number = revision_number(newer)
-                if self.definitions.original_number(number) != number:
-                    continue  # a stack update's copy of what served at the time
-                advice = f"specify task definition {_shorten_arn(newer)}, with or without an image"
-                if (revision := self.definitions.find(number)) and revision.is_from_stack:
-                    if not StackSettings(self.definitions, live).describe_pending():
-                        return []  # a later stack update reverted the change
-                    advice = f"run `{APPLY_COMMAND}`"
-                return [
-                    f"this deployment does not include the newer revision {_shorten_arn(newer)}, "
-                    f"which changes {summarize_settings(settings)}. To include those changes, "
-                    f"{advice}"
-                ]
+        """Return a warning if the deployment leaves out the stack's pending settings or, if the
+        team owns the settings, a newer revision that a tool such as Terraform registered."""
+        definitions = self.definitions
+        stack = StackSettings(definitions, live, ADVICE_LIMIT)
+        numbers = map(revision_number, definitions.newer_than(live)[:_MAX_NEWER_REVISIONS])
+        newer = list(filter(None, map(definitions.find, numbers)))
+        has_stack = any(one.is_from_stack for one in newer) or any(definitions.recorded_numbers())
+        if has_stack and stack.owns_settings:
+            pending = stack.describe_pending()
+            return [f"this deployment leaves out pending settings: {pending}"] if pending else []
+        for revision in newer:
+            if revision.is_from_stack or revision.image == PENDING_IMAGE:
+                continue
+            settings = list_changed_settings(definitions, live, revision.arn)
+            if not settings or definitions.original_number(revision.number) != revision.number:
+                continue
+            if revision.number in stack.served:
+                break  # it was rolled back, and it may be a copy of the revisions before it
+            return [
+                f"this deployment does not include the newer revision {shorten_arn(revision.arn)}, "
+                f"which changes {summarize_settings(settings)}. Before you deploy that task "
+                "definition, check in `quorumshift history` that it hasn't already failed"
+            ]
         return []
 
     def warn_of_mutable_tags(self, contents: Mapping[str, Any]) -> list[str]:
@@ -219,7 +227,7 @@ class Revisions:
 
         if ran_image(revision_number(choice.live), choice.serving_digest):
             return choice
-        family = _shorten_arn(choice.live).rpartition(":")[0]
+        family = shorten_arn(choice.live).rpartition(":")[0]
         irreversible = None
         for deployment in history:
             if deployment.irreversible:
@@ -241,9 +249,7 @@ class Revisions:
             return replace(choice, refusals=(*choice.refusals, refusal))
         return choice
 
-    def choose_base(
-        self, request: Request, stack: StackSettings, *, has_image: bool
-    ) -> tuple[str, bool]:
+    def choose_base(self, request: Request, stack: StackSettings) -> tuple[str, bool]:
         """Return the ARN of the revision to start from, and whether to combine its settings with
         the serving image instead of its own.
 
@@ -251,10 +257,11 @@ class Revisions:
         names an outdated image.
         """
         if request.apply_settings:
-            revision = stack.find_latest()
+            revision = stack.latest
             if revision is None:
                 raise InvalidRequest(
                     "applySettings: found no task definition revision from quorumshift's stack. "
+                    "If it was deleted, change a task setting and update the stacks. "
                     "For an adopted service, deploy your own revision with --task-definition. "
                     f"Otherwise, {UPGRADE}"
                 )
@@ -267,10 +274,14 @@ class Revisions:
             if request.is_rollback and number < revision_number(stack.live):
                 return base, False
             revision = self.definitions.find(number)
-            # Naming a revision that has served is a rollback, even without asServed.
-            if not revision or not revision.is_from_stack or number in stack.served:
+            if not revision or not revision.is_from_stack:
                 return base, False
-        if not has_image and stack.has_new_image_tag(revision):
+            # Naming a revision that has served is a rollback, even without asServed, unless the
+            # request only switches back to the stack's current settings.
+            keeps_image = request.image and request.image == stack.serving_image
+            if not (keeps_image and revision == stack.latest) and number in stack.served:
+                return base, False
+        if not request.has_image and stack.has_new_image_tag(revision):
             return revision.arn, False
         differs = list_changed_settings(self.definitions, stack.live, revision.arn)
         return revision.arn if differs else stack.live, True
@@ -313,7 +324,7 @@ class Revisions:
         if not can_compare or self.images.runs(choice.image, served_digest):
             return choice
         warning = (
-            f"{choice.image} now points to a different image: {_shorten_arn(choice.base)} ran "
+            f"{choice.image} now points to a different image: {shorten_arn(choice.base)} ran "
             f"{served_digest}, but this deployment uses "
             f"{digest_of(self.images.resolve(with_tag(choice.image)))}"
         )
@@ -335,11 +346,11 @@ class Revisions:
             image = self.images.resolve(with_digest(choice.image, served_digest))
         except InvalidRequest as error:
             raise InvalidRequest(
-                f"{choice.image} no longer points to the image that {_shorten_arn(choice.base)} "
+                f"{choice.image} no longer points to the image that {shorten_arn(choice.base)} "
                 f"ran, and the original image cannot be deployed: {error}"
             ) from error
         warning = (
-            f"{choice.image} no longer points to the image that {_shorten_arn(choice.base)} ran, "
+            f"{choice.image} no longer points to the image that {shorten_arn(choice.base)} ran, "
             "so this deployment uses a copy of the revision pinned to the original digest"
         )
         return replace(choice, image=image, needs_copy=True, as_served=True, warnings=(warning,))
@@ -361,7 +372,7 @@ class Revisions:
         self.images.check(choice.image)
         if choice.base == choice.live:
             return choice
-        unknown = f"no image digest was recorded for {_shorten_arn(choice.base)}"
+        unknown = f"no image digest was recorded for {shorten_arn(choice.base)}"
         serving_digest = choice.serving_digest or digest_of(self.definitions.image(choice.live))
         if not serving_digest or not self.images.runs(choice.image, serving_digest):
             warning = (
@@ -402,8 +413,3 @@ def register_revision(
     change = {"from": choice.live, "to": arn, "image": choice.image, "registered": is_new}
     optional = {"serves": choice.serving_digest, "moved": choice.tag_moved, "warnings": warnings}
     return change | {key: value for key, value in optional.items() if value}
-
-
-def _shorten_arn(arn: str) -> str:
-    """Return the ``family:revision`` part of a task definition's ARN."""
-    return arn.rpartition("/")[2]

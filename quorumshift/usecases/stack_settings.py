@@ -1,33 +1,63 @@
-"""Finds the task settings that a stack update has left pending.
+"""Decides who owns a service's task settings, and which of the stack's settings are pending.
 
-The stack registers a revision whenever the task settings change. That revision always names
-``service.image_tag``, which is usually much older than the serving image.
+The stack owns the settings if the serving revision matches a revision that the stack has recorded,
+apart from the image. Otherwise, they come from the team's own task definition. A tag on the serving
+revision couldn't show this, because other tools drop tags, or copy them to an edited revision.
+
+The stack's revisions name ``service.image_tag``, which is usually older than the serving image.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
+from itertools import islice
+from typing import Any
 
-from quorumshift.domain.request.images import digest_of
+from quorumshift.domain.request.images import digest_of, with_digest
 from quorumshift.domain.request.preview import changes
-from quorumshift.domain.request.provenance import TaggedRevision, revision_number
+from quorumshift.domain.request.provenance import (
+    PIN_LABEL,
+    TaggedRevision,
+    revision_number,
+    shorten_arn,
+)
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import TaskDefinitions
 
 APPLY_COMMAND = "quorumshift deploy --apply-settings"
-_MAX_REVISIONS_SEARCHED = 20
-"""How many revisions are searched for pending settings. Each one costs an API call."""
+ADVICE_LIMIT = 50
+"""How many revisions are searched for ``status`` or a warning, which mustn't take long."""
 _MAX_SETTINGS_LISTED = 4
 
 
 @dataclass(frozen=True)
 class StackSettings:
-    """Compares the stack's revisions with ``live``, the ARN of the serving revision."""
+    """Compares the stack's revisions with ``live``, the ARN of the serving revision.
+
+    ``limit``: the maximum number of revisions to search.
+    """
 
     definitions: TaskDefinitions
     live: str
+    limit: int | None = None
+
+    @cached_property
+    def latest(self) -> TaggedRevision | None:
+        """The stack's current revision."""
+        if recorded := next(self.definitions.recorded_numbers(), None):
+            return self.definitions.find(recorded)
+        return next((one for one in self._read_candidates() if one.is_from_stack), None)
+
+    @cached_property
+    def owns_settings(self) -> bool:
+        """Whether the serving revision's settings came from the stack."""
+        return self.latest is not None and any(
+            not list_changed_settings(self.definitions, self.live, revision.arn)
+            for revision in self._read_candidates()
+            if revision.is_from_stack or revision.number == 1  # 0.6.0 didn't mark its revisions
+        )
 
     @cached_property
     def served(self) -> set[int]:
@@ -37,45 +67,36 @@ class StackSettings:
         numbers = [number for deployed in history for number in (deployed.revision, deployed.over)]
         return {revision_number(self.live), *filter(None, numbers)}
 
-    def find_latest(self, limit: int | None = None) -> TaggedRevision | None:
-        """Return the stack's latest revision, searching at most ``limit`` revisions."""
-        revisions = self._read_revisions_backwards(self.definitions.latest_number(), limit)
-        return next((revision for revision in revisions if revision.is_from_stack), None)
+    @cached_property
+    def serving_image(self) -> str:
+        """The image that the tasks run, by its digest if that's known."""
+        image = self.definitions.image(self.live)
+        digest = self.definitions.serving_digest(self.live)
+        return with_digest(image, digest) if digest else image
 
     def has_new_image_tag(self, revision: TaggedRevision) -> bool:
-        """Whether ``image_tag`` was changed after the newest deployed revision was registered.
+        """Whether ``image_tag`` was changed after every deployed revision was registered.
 
         A change therefore counts once, and never overrides an image that was deployed later.
         """
-        deployed = 0
-        for number in sorted(self.served, reverse=True):
-            if number > deployed:
-                deployed = max(deployed, self.definitions.original_number(number))
-        if revision.number <= deployed:
-            return False
-        found_other_tag = False
-        for earlier in self._read_revisions_backwards(deployed):
-            if earlier.image == revision.image:
-                return False
-            if earlier.is_from_stack:
-                return True
-            # Up to 0.6.0 the stack's revisions weren't marked, but only they named an image tag.
-            found_other_tag |= not digest_of(earlier.image)
-        return found_other_tag
+        live = self.definitions.original_number(revision_number(self.live))
+        return self._changed_tag_since(live, revision) and all(
+            self._changed_tag_since(self.definitions.original_number(number), revision)
+            for number in self.served
+            if number > live
+        )
 
     def describe_pending(self) -> str:
-        """Describe the task settings that a stack update changed but the serving (``live``)
-        revision lacks, and how to apply them. Return an empty string if there are none.
-
-        Settings that were deployed and later replaced aren't pending. A different image counts only
-        if the stack's ``image_tag`` was changed.
-        """
-        latest = self.find_latest(limit=_MAX_REVISIONS_SEARCHED)
-        if latest is None or latest.arn == self.live:
+        """Describe the stack's settings that aren't in effect, and what to do about them. Return
+        an empty string if there are none."""
+        if (latest := self.latest) is None:
             return ""
         settings = list_changed_settings(self.definitions, self.live, latest.arn)
-        if settings and self._was_superseded(latest):
-            return ""
+        if settings and not self.owns_settings:
+            if latest.number < revision_number(self.live):
+                return ""  # the team has deployed its own task definition since the stack update
+            if not replace(self, limit=None).owns_settings:
+                return self.explain_own_settings(latest)
         if latest.image != self.definitions.image(self.live) and self.has_new_image_tag(latest):
             settings.insert(0, "image_tag")
         if not settings:
@@ -85,29 +106,62 @@ class StackSettings:
             f"`{APPLY_COMMAND}`"
         )
 
-    def _was_superseded(self, revision: TaggedRevision) -> bool:
-        """Whether these settings were applied, and a later revision has replaced them."""
-        between = range(revision.number, revision_number(self.live))
-        served = (self.definitions.find(number) for number in between if number in self.served)
-        return any(
-            not list_changed_settings(self.definitions, other.arn, revision.arn)
-            for other in served
-            if other
+    def explain_own_settings(self, latest: TaggedRevision) -> str:
+        """Explain where a team with its own task definition makes changes, and how to go back."""
+        settings = list_changed_settings(self.definitions, self.live, latest.arn)
+        return (
+            "the task settings in quorumshift.toml don't apply, because the serving revision "
+            f"{shorten_arn(self.live)} matches none of the stack's revisions. Make the change in "
+            "your own task definition, such as task-definition.json, and deploy that. To switch "
+            f"back to the stack's settings, which changes {summarize_settings(settings)}, stop "
+            "deploying your own task definition and run `quorumshift deploy --task-definition "
+            f"{shorten_arn(latest.arn)} --image {self.serving_image}`"
         )
 
-    def _read_revisions_backwards(
-        self, start: int, limit: int | None = None
-    ) -> Iterator[TaggedRevision]:
-        """Yield the existing revisions from number ``start`` downwards, trying at most ``limit``
-        numbers."""
-        return filter(None, map(self.definitions.find, range(start, 0, -1)[:limit]))
+    def _changed_tag_since(self, number: int, revision: TaggedRevision) -> bool:
+        """Whether the stack had another ``image_tag`` when revision ``number`` was registered."""
+        if revision.number <= number:
+            return False
+        found_other_tag = False
+        for earlier in (one for one in self._read_candidates() if one.number <= number):
+            if earlier.image == revision.image:
+                return False
+            if earlier.is_from_stack:
+                return True
+            # Up to 0.6.0 the stack's revisions weren't marked, but only they named an image tag.
+            found_other_tag |= not digest_of(earlier.image)
+        return found_other_tag
+
+    def _read_candidates(self) -> Iterator[TaggedRevision]:
+        """Yield the revisions that may be the stack's, newest first."""
+        numbers = islice(self._list_candidate_numbers(), self.limit)
+        return filter(None, map(self.definitions.find, numbers))
+
+    def _list_candidate_numbers(self) -> Iterator[int]:
+        """Yield the recorded numbers, then all older ones: stacks up to 0.7.0 kept no records."""
+        number = 0
+        for number in self.definitions.recorded_numbers():
+            yield number
+        yield from range(number - 1 if number else self.definitions.latest_number(), 0, -1)
 
 
 def list_changed_settings(definitions: TaskDefinitions, before: str, after: str) -> list[str]:
-    """List where two revisions differ. Both get a placeholder for the service's image, so that it's
-    ignored."""
-    contents = (definitions.contents(revision, "-") for revision in (before, after))
-    return [change.what for change in changes(*contents)]
+    """List where two revisions differ, ignoring the service's image and the digests that the guard
+    or a stack update added to ``before``."""
+    return [
+        change.what
+        for change in changes(*(_read_settings(definitions, arn) for arn in (before, after)))
+        if not (change.before or "").startswith(f"{change.after}@sha256:")
+    ]
+
+
+def _read_settings(definitions: TaskDefinitions, arn: str) -> dict[str, Any]:
+    contents = definitions.contents(arn, "-")
+    for container in contents["containerDefinitions"]:
+        name, _, digest = container.get("dockerLabels", {}).pop(PIN_LABEL, "").partition("@")
+        if container.get("image") == with_digest(name, digest):
+            container["image"] = name
+    return contents
 
 
 def summarize_settings(settings: list[str]) -> str:

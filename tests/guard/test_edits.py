@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.domain.errors import DeploymentRefused
-from quorumshift.guard.aws.images import LABEL
+from quorumshift.domain.request.provenance import PIN_LABEL
 from quorumshift.guard.model.services import ServiceState
 from quorumshift.guard.model.state import State
 from quorumshift.guard.other_nodes import OtherNodes
@@ -81,7 +81,7 @@ def test_an_image_and_what_ecs_fills_in_are_no_edit():
 def test_the_pin_of_a_rollback_is_no_setting_of_its_node():
     pinned = SIDECAR | {
         "image": f"busybox@{DIGEST}",
-        "dockerLabels": {LABEL: f"busybox:1@{DIGEST}"},
+        "dockerLabels": {PIN_LABEL: f"busybox:1@{DIGEST}"},
     }
     plain, edit = {"sidecars": [SIDECAR]}, {"sidecars": [SIDECAR | {"image": "busybox:2"}]}
     assert second(others(edit, plain, {"sidecars": [pinned]}, plain)) == definition(

@@ -178,6 +178,9 @@ def compare(service: SimulatedService, model: Model) -> None:
     serving = [service.read_version(task) for task in service.service.serving()]
     assert serving == [(model.image, model.setting)] * model.nodes, f"serving {serving}: {model}"
     assert service.migrations == model.migrations, f"migrated {service.migrations}: {model}"
+    pending = service.describe_pending()
+    is_pending = model.setting != model.stack_setting
+    assert ("--apply-settings" in pending) == is_pending, f"pending {pending!r}: {model}"
 
 
 def run_sequence(engine: str, operations: Sequence[Operation], seed: int = 0) -> None:

@@ -6,16 +6,19 @@ import io
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from unittest.mock import patch
 
 from quorumshift.config import OwnCheck
-from quorumshift.domain.request.provenance import STACK_TAG
+from quorumshift.domain.request.provenance import RECORD_LABEL, STACK_TAG, name_record_family
+from quorumshift.usecases.stack_settings import StackSettings
+from tasks.wiring import wiring
 from tests.crash.aws import when
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.scripted import Scripted
 from tests.crash.service import Task
 from tests.crash.verdict import judge
 from tests.crash.world import FIRST
-from tests.sample import DIGEST, REPOSITORY
+from tests.sample import DIGEST, REPOSITORY, SETTINGS
 
 MIGRATION_SECONDS = 90
 TIMEOUT_SECONDS = 3 * 3600
@@ -37,7 +40,9 @@ class SimulatedService(Scripted):
         step = OwnCheck("migrate", function="migrate", seconds=600, when="pre-deploy")
         self.configure(checks=(step,))
         self.answer("lambda.invoke", self._migrate)
-        self._stack_revisions: set[str] = set()
+        self._make_call = self.calls.make
+        self.calls.make = lambda *call: self._make_call(*call)
+        self._stack_revisions: list[str] = []
         self.answer("ecs.describe_task_definition", self._describe_with_tags)
         self.service.primary.revision = self.update_stack("initial")
         self._created = dict.fromkeys(self.service.tasks, self.began - 3600)
@@ -66,8 +71,14 @@ class SimulatedService(Scripted):
         container = {"image": f"{REPOSITORY}:v1", "environment": variables}
         response = self.source.ecs["register_task_definition"](containerDefinitions=[container])
         arn = response["taskDefinition"]["taskDefinitionArn"]
-        self._stack_revisions.add(arn)
+        self._stack_revisions.append(arn)
         return arn
+
+    def describe_pending(self) -> str:
+        """Return what ``status`` reports about pending settings."""
+        definitions = wiring().definitions
+        with patch.object(self, "_make_call", self._call):  # the caller isn't a Lambda function
+            return StackSettings(definitions, definitions.live()).describe_pending()
 
     def start(self, **request: object) -> Execution:
         count = sum(one.machine == DEPLOY for one in self.machines.all.values())
@@ -127,7 +138,12 @@ class SimulatedService(Scripted):
             self._run_task(task)
 
     def _describe_with_tags(self, taskDefinition: str, **_: object) -> dict[str, object]:
-        if ":" not in taskDefinition:  # a family's name means its latest revision
+        family, _, number = taskDefinition.partition(":")
+        if family == name_record_family(SETTINGS.family):
+            revision = int(number or len(self._stack_revisions))
+            container = {"dockerLabels": {RECORD_LABEL: self._stack_revisions[revision - 1]}}
+            return {"taskDefinition": {"revision": revision, "containerDefinitions": [container]}}
+        if not number:  # a family's name means its latest revision
             *_, taskDefinition = self.source.revisions
         response = self.source.ecs["describe_task_definition"](taskDefinition)
         if response["taskDefinition"]["taskDefinitionArn"] in self._stack_revisions:

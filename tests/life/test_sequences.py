@@ -19,6 +19,12 @@ def test_the_service_matches_the_model_after_every_operation(seed, engine):
     run_sequence(engine, choose_operations(seed), seed)
 
 
+@pytest.mark.parametrize("engine", ENGINES)
+def test_a_rolled_back_setting_stays_pending_after_the_next_release(engine):
+    apply = sequences.apply_settings
+    run_sequence(engine, [apply, sequences.roll_back, sequences.deploy, apply])
+
+
 def test_the_seeds_cover_every_operation():
     assert {one for seed in SEEDS for one in choose_operations(seed)} == set(OPERATIONS)
 

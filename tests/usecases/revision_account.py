@@ -15,9 +15,9 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.marks import describe, mark_for, read_mark
 from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.request.provenance import STACK_TAG
+from quorumshift.domain.request.provenance import RECORD_LABEL, STACK_TAG, name_record_family
 from quorumshift.domain.request.request import parse_request
-from quorumshift.usecases.stack_settings import StackSettings
+from quorumshift.usecases.stack_settings import ADVICE_LIMIT, StackSettings
 from tasks import register_task_definition
 from tests.adapters.aws.loopback import session
 
@@ -63,7 +63,18 @@ class Account:
         return found["taskDefinition"]["taskDefinitionArn"]
 
     def update_stack(self, image_tag="old", **variables):
-        """Register a revision as the stack does. ``app:1`` is unmarked, as 0.6.0 left it."""
+        """Register and record a revision as the stack does."""
+        return self.record(self.update_old_stack(image_tag, **variables))
+
+    def record(self, arn):
+        record = {"name": "record", "image": "-", "memory": 6, "dockerLabels": {RECORD_LABEL: arn}}
+        self.ecs.register_task_definition(
+            family=name_record_family("app"), containerDefinitions=[record]
+        )
+        return arn
+
+    def update_old_stack(self, image_tag="old", **variables):
+        """Register a revision as a 0.7.0 stack does. ``app:1`` is unmarked, as 0.6.0 left it."""
         environment = [{"name": name, "value": value} for name, value in variables.items()]
         tags = [{"key": STACK_TAG, "value": image_tag}]
         return self.register(f"{OWN}:{image_tag}", tags, environment=environment)
@@ -93,7 +104,7 @@ class Account:
 
     @property
     def pending(self):
-        return StackSettings(self.definitions, self.live).describe_pending()
+        return StackSettings(self.definitions, self.live, ADVICE_LIMIT).describe_pending()
 
     def deploy(self, **request):
         """The state's result. The deployment succeeds, and leaves its mark."""

@@ -1,10 +1,16 @@
-"""Changing a service's settings must not change its image."""
+"""Applying the stack's settings must keep the service's image and the team's own settings."""
+
+import re
+from unittest.mock import Mock
 
 import pytest
 from moto import mock_aws
 
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.provenance import STACK_TAG
+from quorumshift.guard.aws.images import Pinner
+from quorumshift.guard.model.versions import Image, Version
 from tasks import register_task_definition
 from tests.usecases.revision_account import OWN, Account
 
@@ -171,3 +177,155 @@ def test_a_rollback_after_a_service_update_restores_the_previous_version(account
     account.deploy()
     account.deploy(taskDefinition="previous")
     assert account.runs == account.old
+
+
+APPLY = "run `quorumshift deploy --apply-settings`"
+SIDECAR = {"name": "agent", "image": "agent:1", "memory": 64}
+
+
+def release_many(account, count):
+    """Release images as another tool would, without tags or a deployment history."""
+    contents = account.definitions.contents(account.live, f"{OWN}@{account.old}")
+    for _ in range(count):
+        registered = account.ecs.register_task_definition(**contents)
+    account.live = registered["taskDefinition"]["taskDefinitionArn"]
+
+
+def register_with_sidecar(account):
+    """Edit the serving revision as the ECS console does, which copies the stack's tag."""
+    contents = account.definitions.contents(account.live)
+    contents["containerDefinitions"].append(SIDECAR)
+    tags = [{"key": STACK_TAG, "value": "old"}]
+    registered = account.ecs.register_task_definition(**contents, tags=tags)
+    return registered["taskDefinition"]["taskDefinitionArn"]
+
+
+@pytest.mark.parametrize("irreversible", [False, True])
+@pytest.mark.parametrize("image", [{}, {"image": "latest"}])
+def test_rolled_back_settings_stay_pending(account, image, irreversible):
+    account.update_stack(LEVEL="debug")
+    account.deploy(applySettings=True, **image)
+    account.deploy(taskDefinition="previous")
+    v3 = account.push("v3")
+    warnings = account.deploy(image="v3", irreversible=irreversible).warns
+    assert APPLY in warnings
+    assert "newer revision" not in warnings
+    assert APPLY in account.pending
+    account.deploy(applySettings=True)
+    assert (account.runs, account.variables, account.pending) == (v3, {"LEVEL": "debug"}, "")
+
+
+@pytest.mark.parametrize("updates_first", [True, False])
+def test_releases_add_no_calls_to_finding_pending_settings(account, updates_first):
+    calls = []
+    for releases in (1, 60):
+        account.live = account.update_stack(LEVEL="info")
+        if updates_first:
+            account.update_stack(LEVEL="debug")
+        release_many(account, releases)
+        if not updates_first:
+            account.update_stack(LEVEL="debug")
+        account.definitions._ecs = ecs = Mock(wraps=account.ecs, meta=account.ecs.meta)
+        account.definitions._deployed = Mock(side_effect=AssertionError("read the history"))
+        assert APPLY in account.pending
+        calls.append(len(ecs.method_calls))
+    assert 0 < calls[0] == calls[1]
+
+
+@pytest.mark.parametrize("image", [{}, {"image": "old"}])
+@pytest.mark.parametrize("edit", ["sidecar", "variable"])
+def test_the_teams_settings_are_not_replaced(account, edit, image):
+    account.live = account.update_stack()
+    if edit == "sidecar":
+        own = register_with_sidecar(account)
+    else:
+        own = account.register(f"{OWN}:old", environment=[{"name": "OWN", "value": "1"}])
+    account.deploy(taskDefinition=own)
+    account.release("v2")
+    account.update_stack(LEVEL="debug")
+    assert "Make the change in your own task definition" in account.pending
+    assert "--apply-settings" not in account.pending + account.deploy(image="v2").warns
+    with pytest.raises(InvalidRequest, match="Make the change in your own task definition"):
+        account.deploy(applySettings=True, **image)
+
+
+def test_the_refusals_command_returns_to_the_stacks_settings_and_keeps_the_image(account):
+    account.live = account.update_stack(LEVEL="info")
+    v2 = account.release("v2", taskDefinition=register_with_sidecar(account), irreversible=True)
+    with pytest.raises(InvalidRequest, match="agent") as refusal:
+        account.deploy(applySettings=True)
+    revision, image = re.findall(r"--task-definition (\S+) --image (\S+)`", str(refusal.value))[0]
+    with pytest.raises(InvalidRequest, match="marked irreversible"):
+        account.deploy(taskDefinition=revision, image="old")
+    account.deploy(taskDefinition=revision, image=image)
+    assert (account.runs, account.variables) == (v2, {"LEVEL": "info"})
+    account.update_stack(LEVEL="debug")
+    assert APPLY in account.pending
+
+
+def test_a_rollback_restores_the_owner_of_the_settings(account):
+    account.update_stack(LEVEL="debug")
+    account.deploy(taskDefinition=register_with_sidecar(account))
+    assert account.pending == ""
+    account.deploy(taskDefinition="previous")
+    assert APPLY in account.pending
+
+
+@pytest.mark.parametrize("is_upgraded", [True, False])
+def test_settings_from_a_stack_without_records_can_be_applied(account, is_upgraded):
+    account.live = account.update_old_stack(LEVEL="info")
+    release_many(account, 60)
+    v2 = account.release("v2")
+    latest = account.update_old_stack(LEVEL="debug")
+    if is_upgraded:
+        account.record(latest)
+    assert APPLY in account.pending
+    account.deploy(applySettings=True)
+    assert (account.runs, account.variables) == (v2, {"LEVEL": "debug"})
+
+
+def test_the_revision_of_a_failed_stack_update_is_not_applied(account):
+    account.live = account.update_stack(LEVEL="info")
+    account.update_old_stack(LEVEL="debug")  # retained, but not recorded
+    assert account.pending == ""
+    account.deploy(applySettings=True)
+    assert account.variables == {"LEVEL": "info"}
+
+
+def test_older_settings_do_not_stand_in_for_a_deleted_stack_revision(account):
+    account.update_stack(LEVEL="info")
+    account.record("app:99")
+    with pytest.raises(InvalidRequest, match="found no task definition revision"):
+        account.deploy(applySettings=True)
+
+
+@pytest.mark.parametrize("pinned_by", ["guard", "stack update"])
+def test_pinning_images_does_not_change_the_settings(account, pinned_by):
+    stack = account.record(register_with_sidecar(account))
+    digest = account.push("v2")
+    if pinned_by == "guard":
+        images = (Image("app", f"{OWN}:old", digest), Image("agent", "agent:1", digest))
+        pinner = Pinner(account.ecr, lambda _: account.definitions)
+        account.live = pinner.revision_for(Version(stack, images, ""))
+    else:
+        account.live = account.definitions.edited(
+            stack, lambda container: container.update(image=f"{container['image']}@{digest}")
+        )
+    assert account.live != stack
+    assert account.pending == ""
+    account.update_stack(LEVEL="debug")
+    assert APPLY in account.pending
+
+
+@pytest.mark.parametrize("owner", ["stack", "team"])
+def test_a_failed_builds_revision_is_not_recommended(account, owner):
+    if owner == "stack":
+        account.live = account.update_stack()
+    account.register(PENDING_IMAGE, cpu=1)
+    assert account.deploy(image="old").warns == ""
+
+
+def test_a_rolled_back_file_is_not_recommended(account):
+    account.release("v2", taskDefinition=account.register(f"{OWN}:stale", cpu=1))
+    account.deploy(taskDefinition="previous")
+    assert account.deploy(image="old").warns == ""

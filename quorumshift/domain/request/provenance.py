@@ -1,7 +1,9 @@
-"""Identifies who registered a task definition revision, from its tags.
+"""Identifies who registered a task definition revision.
 
-CloudFormation doesn't put its own ``aws:cloudformation`` tags on task definitions
-(aws-cloudformation/cloudformation-coverage-roadmap, issue 2063), so the stack adds one.
+The stack records the ARN of its revision in a second task definition, the *stack record*, which
+never runs. Only CloudFormation writes to that family. So the latest active record names the stack's
+current revision, even after a failed update, and the earlier records name its earlier revisions.
+Unlike a stack output, a record can be read with a permission that every caller already has.
 """
 
 from __future__ import annotations
@@ -13,6 +15,11 @@ STACK_TAG = "quorumshift:image-tag"
 """Marks a revision that our stack registered. The value is ``service.image_tag``."""
 COPY_TAG = "quorumshift:copy-of"
 """Marks a stack update's copy of the serving revision. The value is the original's number."""
+RECORD_LABEL = "quorumshift.stack-revision"
+"""The Docker label in a stack record that holds the ARN. A tag would be updated in place."""
+PIN_LABEL = "quorumshift.pinned"
+"""Marks a container whose image the guard pinned. The value is ``original reference@digest``."""
+_MAX_FAMILY_LENGTH = 255
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,3 +44,13 @@ class TaggedRevision:
 def revision_number(revision: str) -> int:
     """Return the number in an ARN or in ``family:revision``."""
     return int(revision.rpartition(":")[2])
+
+
+def name_record_family(family: str) -> str:
+    """Return the family of a service's stack records."""
+    return f"stack-record-{family}"[:_MAX_FAMILY_LENGTH]
+
+
+def shorten_arn(arn: str) -> str:
+    """Return the ``family:revision`` part of a task definition's ARN."""
+    return arn.rpartition("/")[2]

@@ -24,6 +24,7 @@ from quorumshift.domain.request.images import (
     with_digest,
     with_tag,
 )
+from quorumshift.domain.request.provenance import PIN_LABEL
 from quorumshift.guard.fitness import keeps_data
 from quorumshift.guard.model.versions import Image, Version, Versions, fingerprint
 
@@ -31,8 +32,6 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 
 Json = Mapping[str, Any]
-LABEL = "quorumshift.pinned"
-"""Its value is the team's reference, an ``@``, and the digest."""
 _OF_ONE_REVISION = {
     *("taskDefinitionArn", "revision", "status", "compatibilities", "requiresAttributes"),
     *("registeredAt", "registeredBy", "deregisteredAt", "deleteRequestedAt"),
@@ -96,7 +95,7 @@ def _labels(container: Json) -> Json:
 def _image_of(container: Json) -> Image:
     """Return a container's image, under the team's own name if we have pinned it."""
     reference = str(container.get("image") or "")
-    name, _, digest = _labels(container).get(LABEL, "").partition("@")
+    name, _, digest = _labels(container).get(PIN_LABEL, "").partition("@")
     pinned = bool(digest) and reference == with_digest(name, digest)
     return Image(container["name"], name if pinned else reference, digest_of(reference), pinned)
 
@@ -104,7 +103,7 @@ def _image_of(container: Json) -> Image:
 def _unpin(container: dict[str, Any]) -> None:
     if (image := _image_of(container)).pinned:
         container["image"] = image.name
-        del container["dockerLabels"][LABEL]
+        del container["dockerLabels"][PIN_LABEL]
         if not container["dockerLabels"]:
             del container["dockerLabels"]
 
@@ -126,7 +125,7 @@ def _task_settings(definition: Json) -> dict[str, Any]:
 
 def _container_settings(container: Json) -> dict[str, Any]:
     """Return a container's settings in a comparable form, without its image and our label."""
-    labels = {key: value for key, value in _labels(container).items() if key != LABEL}
+    labels = {key: value for key, value in _labels(container).items() if key != PIN_LABEL}
     lists = {key: sorted(container.get(key) or (), key=str) for key in _UNORDERED}
     return _without_empty({**container, **lists, "image": "", "dockerLabels": labels})
 
@@ -155,7 +154,7 @@ class Pinner:
 
         def pin(container: dict[str, Any]) -> None:
             if image := pins.get(container["name"]):
-                label = {LABEL: f"{image.name}@{image.digest}"}
+                label = {PIN_LABEL: f"{image.name}@{image.digest}"}
                 container["image"] = with_digest(image.name, image.digest)
                 container["dockerLabels"] = {**_labels(container), **label}
 

@@ -103,6 +103,8 @@ class RollingAccount(Account):
             return {"services": [self._described(one) for one in names if one in self.services]}
 
         def definition(taskDefinition, **_):
+            if "/" not in taskDefinition:
+                raise refusal("ClientException")
             return {"taskDefinition": self.definitions[taskDefinition.split("/")[1][:-2]]}
 
         def events(logStreamName, nextToken="", **_):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, cast
 
 from botocore.exceptions import ClientError
@@ -24,8 +24,10 @@ from quorumshift.domain.request.images import digest_of, why_self_promoting
 from quorumshift.domain.request.preview import changes
 from quorumshift.domain.request.provenance import (
     COPY_TAG,
+    RECORD_LABEL,
     STACK_TAG,
     TaggedRevision,
+    name_record_family,
     revision_number,
 )
 from quorumshift.domain.request.request import CURRENT, PREVIOUS
@@ -109,6 +111,19 @@ class EcsTaskDefinitions:
         """The successful deployments, newest first."""
         return list(self._deployed())
 
+    def recorded_numbers(self) -> Iterator[int]:
+        """The numbers of the revisions that our stack has recorded, from its current one back."""
+        name = family = name_record_family(self._family)
+        while found := self._describe_if_exists(name):
+            record = found["taskDefinition"]
+            labels = record["containerDefinitions"][0].get("dockerLabels", {})
+            if RECORD_LABEL not in labels:  # someone else's family has this name
+                return
+            yield revision_number(labels[RECORD_LABEL])
+            if record["revision"] == 1:
+                return
+            name = f"{family}:{record['revision'] - 1}"
+
     def latest_number(self) -> int:
         """The number of the latest active revision, or 0 if there is none."""
         latest = self._find(self._family)
@@ -128,13 +143,17 @@ class EcsTaskDefinitions:
             return self.original_number(original.number)
         return number
 
-    def _find(self, name: str) -> TaggedRevision | None:
+    def _describe_if_exists(self, name: str) -> Any:
         try:
-            found = self._ecs.describe_task_definition(taskDefinition=name, include=["TAGS"])
+            return self._ecs.describe_task_definition(taskDefinition=name, include=["TAGS"])
         except ClientError as error:
             if code(error) == "ClientException":  # ECS has no specific code for a missing revision
                 return None
             raise
+
+    def _find(self, name: str) -> TaggedRevision | None:
+        if not (found := self._describe_if_exists(name)):
+            return None
         revision = found["taskDefinition"]
         images = {one["name"]: one.get("image", "") for one in revision["containerDefinitions"]}
         tags = {tag["key"]: tag.get("value", "") for tag in found.get("tags") or ()}
