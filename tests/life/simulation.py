@@ -9,16 +9,16 @@ from contextlib import contextmanager
 from unittest.mock import patch
 
 from quorumshift.config import OwnCheck
-from quorumshift.domain.request.provenance import RECORD_LABEL, STACK_TAG, name_record_family
 from quorumshift.usecases.stack_settings import StackSettings
 from tasks.wiring import wiring
 from tests.crash.aws import when
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.scripted import Scripted
 from tests.crash.service import Task
+from tests.crash.stack import SimulatedStack
 from tests.crash.verdict import judge
 from tests.crash.world import FIRST
-from tests.sample import DIGEST, REPOSITORY, SETTINGS
+from tests.sample import DIGEST
 
 MIGRATION_SECONDS = 90
 TIMEOUT_SECONDS = 3 * 3600
@@ -42,8 +42,9 @@ class SimulatedService(Scripted):
         self.answer("lambda.invoke", self._migrate)
         self._make_call = self.calls.make
         self.calls.make = lambda *call: self._make_call(*call)
-        self._stack_revisions: list[str] = []
-        self.answer("ecs.describe_task_definition", self._describe_with_tags)
+        stack = SimulatedStack(self.source)
+        self.update_stack = stack.update
+        self.answer("ecs.describe_task_definition", stack.describe)
         self.service.primary.revision = self.update_stack("initial")
         self._created = dict.fromkeys(self.service.tasks, self.began - 3600)
         self._run_task, self.service._runs = self.service._runs, self._run_or_crash
@@ -64,15 +65,6 @@ class SimulatedService(Scripted):
         number = len(self.source.tags) + 1
         self.source.tags[f"v{number}"] = f"sha256:{number:064}"
         return f"v{number}"
-
-    def update_stack(self, setting: str) -> str:
-        """Register a revision as the stack does, always with the first image. Return its ARN."""
-        variables = [{"name": "SETTING", "value": setting}]
-        container = {"image": f"{REPOSITORY}:v1", "environment": variables}
-        response = self.source.ecs["register_task_definition"](containerDefinitions=[container])
-        arn = response["taskDefinition"]["taskDefinitionArn"]
-        self._stack_revisions.append(arn)
-        return arn
 
     def describe_pending(self) -> str:
         """Return what ``status`` reports about pending settings."""
@@ -136,19 +128,6 @@ class SimulatedService(Scripted):
             self.service.end(task, "Essential container in task exited")
         else:
             self._run_task(task)
-
-    def _describe_with_tags(self, taskDefinition: str, **_: object) -> dict[str, object]:
-        family, _, number = taskDefinition.partition(":")
-        if family == name_record_family(SETTINGS.family):
-            revision = int(number or len(self._stack_revisions))
-            container = {"dockerLabels": {RECORD_LABEL: self._stack_revisions[revision - 1]}}
-            return {"taskDefinition": {"revision": revision, "containerDefinitions": [container]}}
-        if not number:  # a family's name means its latest revision
-            *_, taskDefinition = self.source.revisions
-        response = self.source.ecs["describe_task_definition"](taskDefinition)
-        if response["taskDefinition"]["taskDefinitionArn"] in self._stack_revisions:
-            response["tags"] = [{"key": STACK_TAG, "value": "v1"}]
-        return response
 
     def _describe_with_age(self, task: Task) -> dict[str, object]:
         """A retirement applies only to tasks that were created before its notice."""

@@ -1,0 +1,38 @@
+"""Task settings of a rolling service that our stacks created."""
+
+import re
+
+import pytest
+
+from tests.crash.stack import SimulatedStack
+from tests.engines.rolling.terminal import terminal
+
+pytestmark = pytest.mark.extended
+
+APPLY = "deploy --apply-settings --yes"
+V2, V3 = (f"sha256:{number:064}" for number in (2, 3))
+
+
+def test_the_stack_takes_over_the_settings_and_a_rollback_leaves_them_pending(tmp_path):
+    with terminal("double", tmp_path) as operator:
+        world, source = operator.world, operator.world.aws.source
+
+        def versions():
+            return {source.version(task.set.revision) for task in world.service.staying}
+
+        operator.run(0, f"deploy --image {V2} --yes")
+        stack = SimulatedStack(source)
+        world.aws.operations["ecs"]["describe_task_definition"] = stack.describe
+        stack.update("first")
+        switch_back = re.findall("`quorumshift (deploy --task.*?)`", operator.run(4, APPLY))[0]
+        operator.run(0, f"{switch_back} --yes")
+        assert versions() == {f"{V2}+first"}
+
+        stack.update("second")
+        operator.run(0, APPLY)
+        operator.run(0, "rollback --yes")
+        operator.run(0, f"deploy --image {V3} --yes")
+        assert "--apply-settings" in operator.json(0, "status")["pendingSettings"]
+        operator.run(0, APPLY)
+        assert versions() == {f"{V3}+second"}
+        assert "pendingSettings" not in operator.json(0, "status")
