@@ -36,6 +36,7 @@ from infra.permissions.roles import WITHOUT_RESOURCE_REASON, accept, accept_wild
 from infra.resources import NetworkResources, ServiceResources
 from infra.service.keep_revision import KeepRevision
 from infra.service.load_balancing import LoadBalancing
+from infra.service.stack_record import record_revision
 from quorumshift.config import Configuration, Service
 from quorumshift.config.keys import ARM64
 from quorumshift.config.service import INCLUDED_DISK_GIB
@@ -70,6 +71,7 @@ class EcsService(Construct):
         self._configuration = configuration
         self._names = names
         definition = self._task_definition()
+        record_revision(self, definition)
         cluster = self._cluster(vpc)
         registry = self._registry(vpc) if configuration.peers_name else None
         task_roles = (definition.task_role.role_arn, definition.obtain_execution_role().role_arn)

@@ -526,7 +526,7 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
     has = str(expected.service.port) if group.health_port == "traffic-port" else group.health_port
     seen = f"{group.health_path} on port {has}"
     port, path = expected.service.health
-    otherwise = ", or correct service.health_path and service.health_port"
+    otherwise = ". Otherwise, correct service.health_path and service.health_port"
     if group.protocol == "GRPC":
         if expected.adopt.blue_target_group:  # no key says which method its owner has chosen
             checks.ok(name, seen)
@@ -537,13 +537,17 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
     ):
         _foreign_health_check(checks, expected, group, int(has))
         return
-    checks.require(
-        (group.health_path, has) == (path, str(port)),
-        name,
-        seen,
-        f"set the health check to {path} on port {port} (`aws elbv2 modify-target-group "
-        f"--health-check-path … --health-check-port …`){otherwise}",
+    fix = (
+        f"ECS stops tasks that fail the health check. Only if every running task responds to "
+        f"{path} on port {port}, change the target group to match{otherwise}"
     )
+    if not expected.adopt.blue_target_group:
+        fix = (
+            "if you edited quorumshift.toml, update the stacks, which test the new check on the "
+            "running tasks first. If the target group was changed manually, make quorumshift.toml "
+            "match it or undo that change"
+        )
+    checks.require((group.health_path, has) == (path, str(port)), name, seen, fix)
 
 
 def _foreign_health_check(

@@ -55,11 +55,11 @@ class Template:
         self.outputs: dict[str, Any] = document["Outputs"]
 
     def of(self, kind: str) -> dict[str, dict[str, Any]]:
-        """Logical id → properties, of all resources of one type."""
+        """Logical id → properties, of all resources of one type, except the stack record."""
         return {
             name: resource.get("Properties", {})
             for name, resource in self.resources.items()
-            if resource["Type"] == kind
+            if resource["Type"] == kind and "StackRecord" not in name
         }
 
     def deploying_functions(self) -> dict[str, dict[str, Any]]:

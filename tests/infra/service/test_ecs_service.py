@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
+from quorumshift.domain.request.provenance import RECORD_LABEL
 from tests.infra.template import Template, as_list, merged
 from tests.synthesized import ETCD, OTHER_IMAGES, SECURED, synthesized
 
@@ -63,6 +64,15 @@ def test_tasks_run_in_private_subnets_of_three_zones(template: Template) -> None
     subnets = template.of("AWS::EC2::Subnet")
     zones = {str(subnets[template.target(each)]["AvailabilityZone"]) for each in network["Subnets"]}
     assert len(zones) == 3
+
+
+def test_the_stack_record_names_the_revision_and_is_not_retained(template: Template) -> None:
+    (definition,) = template.of("AWS::ECS::TaskDefinition")
+    (record,) = (one for name, one in template.resources.items() if "StackRecord" in name)
+    (container,) = record["Properties"]["ContainerDefinitions"]
+    assert record["Properties"]["Family"] == "stack-record-sample"
+    assert container["DockerLabels"] == {RECORD_LABEL: {"Ref": definition}}
+    assert record.keys().isdisjoint({"DeletionPolicy", "UpdateReplacePolicy"})
 
 
 def test_the_container(template: Template) -> None:

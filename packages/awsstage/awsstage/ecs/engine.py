@@ -13,7 +13,9 @@ from email.utils import format_datetime
 from typing import Any
 
 from moto.ecs import urls
+from moto.ecs.models import EC2ContainerServiceBackend
 
+from awsstage.core.patching import replace
 from awsstage.core.world import REGION, World
 from awsstage.ecs.api import Responses
 from awsstage.ecs.capacity import SPOT
@@ -32,6 +34,21 @@ from awsstage.eventbridge.events import emit
 from awsstage.vpc.network import Interface
 
 
+def _resolve_families_to_active_revisions() -> None:
+    """A family's name means its latest ACTIVE revision (ECS API Reference, DescribeTaskDefinition),
+    but moto also counts deregistered ones."""
+
+    def describe(self: Any, task_definition_str: str) -> Any:
+        if revisions := self.task_definitions.get(task_definition_str):
+            active = (number for number in revisions if revisions[number].status == "ACTIVE")
+            task_definition_str += f":{max(active, default=0)}"
+        return original(self, task_definition_str)
+
+    original = replace(
+        EC2ContainerServiceBackend, "describe_task_definition", describe, "self task_definition_str"
+    )
+
+
 class EcsEngine(Scheduler):
     """Answers ECS's API from the scheduler, and injects faults."""
 
@@ -40,6 +57,7 @@ class EcsEngine(Scheduler):
         (self.world.directory / "tasks").mkdir(exist_ok=True)
         Responses.scheduler = self
         urls.url_paths["{0}/$"] = Responses.dispatch  # ty: ignore[invalid-assignment] # as moto does
+        _resolve_families_to_active_revisions()
 
     def interfaces(self) -> Iterator[tuple[str, Interface]]:
         """The address of each task that has not stopped, and where it is in the VPC."""

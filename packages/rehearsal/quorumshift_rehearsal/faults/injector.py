@@ -374,7 +374,7 @@ def changed(template: Template) -> Template:
     after = copy.deepcopy(template)
     for resource in after["Resources"].values():
         properties = resource.get("Properties", {})
-        if resource["Type"] == "AWS::ECS::TaskDefinition":
+        if resource["Type"] == "AWS::ECS::TaskDefinition" and "Memory" in properties:
             properties["Memory"] = str(2 * int(properties["Memory"]))
         if resource["Type"] == "AWS::ECS::Service":
             properties["HealthCheckGracePeriodSeconds"] += MORE_GRACE_SECONDS

@@ -1,0 +1,27 @@
+"""Records the stack's task definition revision. See ``quorumshift.domain.request.provenance``."""
+
+from __future__ import annotations
+
+from aws_cdk import aws_ecs as ecs
+from constructs import Construct
+
+from infra.permissions.roles import accept
+from quorumshift.domain.request.provenance import RECORD_LABEL, name_record_family
+
+
+def record_revision(scope: Construct, definition: ecs.TaskDefinition) -> None:
+    """Add the stack record. It mustn't be retained: when an update fails, CloudFormation
+    deregisters the new record, which makes the previous one the latest again."""
+    container = ecs.CfnTaskDefinition.ContainerDefinitionProperty(
+        name="record",
+        image="never-runs.invalid/record",
+        memory=128,
+        docker_labels={RECORD_LABEL: definition.task_definition_arn},
+    )
+    record = ecs.CfnTaskDefinition(
+        scope,
+        "StackRecord",
+        family=name_record_family(definition.family),
+        container_definitions=[container],
+    )
+    accept(record, "ECS7", "this task definition never runs, so it has no logs")
