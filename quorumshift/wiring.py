@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
     from quorumshift.adapters.aws.ecs.step_tasks import EcsStepTasks
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-    from quorumshift.adapters.aws.listeners import ProductionListener
+    from quorumshift.adapters.aws.listeners import ListenerReader
     from quorumshift.adapters.aws.logs import TaskLogs
     from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
     from quorumshift.adapters.aws.sns import SnsNotifier
@@ -525,11 +525,11 @@ class Wiring:
         )
 
     @cached_property
-    def _production_listener(self) -> ProductionListener:
-        from quorumshift.adapters.aws.listeners import ProductionListener
+    def _production_listener(self) -> ListenerReader:
+        from quorumshift.adapters.aws.listeners import ListenerReader
 
         find = partial(self.blue_green.production_route, self.context)
-        return ProductionListener(self.client("elbv2"), find, self.settings.rule_groups)
+        return ListenerReader(self.client("elbv2"), find, self.settings.rule_groups)
 
     @cached_property
     def traffic_meter(self) -> TrafficMeter:
@@ -544,6 +544,7 @@ class Wiring:
 
         return RoutingCheck(
             lambda: self._production_listener.read_routings(describe(*self.context.ecs_service)),
+            lambda: self.blue_green.read_required_test_routes(self.context),
             self.service,
             self.deployments,
         )

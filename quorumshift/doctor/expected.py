@@ -45,6 +45,8 @@ class EngineNeeds:
     """The error codes of a search for the active deployment which mean that none can exist yet."""
     stack_resources: tuple[Query[Any], ...] = ()
     """Queries of the engine's further resources in the deployment stack."""
+    needs_matching_listeners = False
+    """Whether deployments fail unless the test listener forwards to the serving target group."""
     subjects: tuple[ModuleType, ...] = ()
     """The modules with checks that only some engines need."""
     roles: tuple[str, ...] = ()

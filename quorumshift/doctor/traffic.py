@@ -348,8 +348,30 @@ def _listeners(
             idle = () if name == _TEST else _idle(found, groups, facts[read_service].value)
             shifting = bool(facts[read_active].value)
             by_rule = expected.engine.shifts_by_rule(expected)
-            _listener(checks, name, found, known, shifting, idle, by_rule=by_rule)
+            must_match = name == _TEST and expected.engine.needs_matching_listeners and not shifting
+            required = _find_serving_group(expected, listeners, groups) if must_match else ""
+            _listener(
+                checks, name, found, known, shifting, idle, by_rule=by_rule, required_group=required
+            )
     _left_behind(checks, expected, listeners, known)
+
+
+def _find_serving_group(
+    expected: Expected, listeners: Sequence[Listener], groups: Sequence[TargetGroup]
+) -> str:
+    """Return the ARN of the serving target group, or an empty string if that's unclear.
+
+    The production listener may be wrong too, so it only decides if both groups have targets.
+    """
+    production, _ = our_listeners(expected, listeners)
+    candidates = [
+        group.arn
+        for group in groups
+        if any(not state.startswith("draining") for state in group.targets.values())
+    ]
+    if len(candidates) > 1 and production:
+        candidates = [arn for arn in candidates if production.weights.get(arn)]
+    return candidates[0] if len(candidates) == 1 else ""
 
 
 def _left_behind(
@@ -423,9 +445,11 @@ def _listener(
     idle: Sequence[str],
     *,
     by_rule: bool,
+    required_group: str,
 ) -> None:
     """Check that a listener sends all requests to one of the two groups. Only a deployment splits
-    them, by weights: of the default action, or of a rule."""
+    them, by weights: of the default action, or of a rule. If ``required_group`` (an ARN) is set,
+    the listener must use that group."""
     used = {arn: weight for arn, weight in found.weights.items() if weight}
     foreign = used.keys() - known.keys() if known else set()
     shown = ", ".join(
@@ -471,6 +495,13 @@ def _listener(
             f"{seen}; {listed(idle)} has no healthy targets, so requests fail with HTTP 503",
             f'{forward}. If neither group has healthy targets, see the "healthy targets" check '
             "below",
+        )
+    elif required_group and required_group not in used:
+        checks.fail(
+            name,
+            f"{seen}, but the serving tasks are in {known[required_group]}",
+            f"{forward}. Deployments fail until both listeners use that group. `quorumshift "
+            "status` prints the command",
         )
     elif found.sticky:
         command = "modify-rule" if found.rule else "modify-listener"

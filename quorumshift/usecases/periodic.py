@@ -254,7 +254,8 @@ class PeriodicReconciler:
             ):
                 messages.append(message)
         try:
-            if not facts.under_way and (problem := self.routing.find_problem(facts.cluster)):
+            problem = None if facts.under_way else self.routing.find_problem(facts.cluster)
+            if problem and problem.code == MISROUTED:  # the test listener alone pages nobody
                 gaps.append(problem)
         except Exception as error:  # noqa: BLE001 # the other gaps must still be reported
             failed.append(f"traffic was not checked: {error}")

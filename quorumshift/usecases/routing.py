@@ -1,4 +1,4 @@
-"""Checks where the production listener sends traffic, between deployments and before a handover."""
+"""Checks where the listeners send traffic, between deployments and before a handover."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from quorumshift.domain.deployment.traffic_shift import UNSHIFTED, find_unshifte
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.routing import find_misrouting
+from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
@@ -22,19 +23,29 @@ _POLL_SECONDS = 5
 
 @dataclass(frozen=True, slots=True)
 class RoutingCheck:
-    """Compares the listener with the cluster."""
+    """Compares the listeners with the cluster."""
 
     read_routings: Callable[[], Sequence[Routing]]
+    read_test_routings: Callable[[], Sequence[Routing]]
     tasks: TaskDiscovery
     deployments: Deployments
 
     def find_problem(self, cluster: ClusterObservation) -> Gap | None:
-        """Return how the listener misroutes traffic and how to fix that, or ``None``. Raises if AWS
+        """Return how a listener misroutes traffic and how to fix that, or ``None``. Raises if AWS
         can't be read.
 
         ``cluster`` must have been observed without a deployment.
         """
-        problem = find_misrouting(self.read_routings(), cluster, self.tasks.revisions())
+        routings, revisions = self.read_routings(), self.tasks.revisions()
+        try:
+            test_routings = self.read_test_routings()
+        except Exception as error:
+            if find_misrouting(routings, cluster, revisions) is None:
+                raise
+            # The production listener's problem is more urgent than this error.
+            logger.warning("Could not check the test listener: %s", error)
+            test_routings = ()
+        problem = find_misrouting(routings, cluster, revisions, test_routings)
         # A deployment or a rollback moves the traffic on purpose, and may have just started.
         return problem if problem and self.deployments.active() is None else None
 

@@ -22,6 +22,7 @@ from tests.sample import ACCOUNT, REPOSITORY, SETTINGS
 
 Operation = Callable[..., Any]
 ALARM = "sample-5xx"
+TEST_LISTENER = "arn:test"
 SUSPENSIONS = (
     "DynamicScalingInSuspended",
     "DynamicScalingOutSuspended",
@@ -310,7 +311,7 @@ class Aws:
 
     # The load balancer
 
-    def _listeners(self, LoadBalancerArn: str = "", **_: Any) -> dict[str, Any]:
+    def _listeners(self, LoadBalancerArn: str = "", **request: Any) -> dict[str, Any]:
         def told(arn: str, port: int, weights: dict[str, int]) -> dict[str, Any]:
             groups = [
                 {"TargetGroupArn": _GROUP.format(group), "Weight": weight}
@@ -324,10 +325,11 @@ class Aws:
                 "DefaultActions": [forward],
             }
 
-        both = [told(SETTINGS.listener, 443, self._service.production)]
+        production = told(SETTINGS.listener, 443, self._service.production)
+        test = told(TEST_LISTENER, 9090, self._service.test)
         if LoadBalancerArn:
-            both.append(told("arn:test", 9090, self._service.test))
-        return {"Listeners": both}
+            return {"Listeners": [production, test]}
+        return {"Listeners": [test if request["ListenerArns"] == [TEST_LISTENER] else production]}
 
     def _targets(self, TargetGroupArn: str) -> dict[str, Any]:
         group = TargetGroupArn.split("/")[1]

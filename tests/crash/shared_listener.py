@@ -7,6 +7,7 @@ from tests.sample import SETTINGS
 
 GROUP = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
 RULE = "arn:listener-rule/{}"
+TEST_PRIORITY = 50
 
 
 def forward(shares):
@@ -43,7 +44,7 @@ class SharedListener:
 
     def _describe_rules(self, ListenerArn):
         if ListenerArn != SETTINGS.listener:
-            ours = {1: self.stuck_test_rule or self._service.test}
+            ours = {TEST_PRIORITY: self.stuck_test_rule or self._service.test}
         elif self.error:
             raise self.error
         else:
@@ -56,5 +57,8 @@ class SharedListener:
 
     def _modify_rule(self, RuleArn, Actions):
         shares = {group_name(arn): weight for arn, weight in weights(Actions).items()}
-        self.stuck[int(RuleArn.rpartition("/")[2])] = shares
+        if RuleArn == RULE.format(TEST_PRIORITY):
+            self.stuck_test_rule = shares
+        else:
+            self.stuck[int(RuleArn.rpartition("/")[2])] = shares
         return {}

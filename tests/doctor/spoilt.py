@@ -254,6 +254,11 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         {"traffic/production listener"},
         "app-green has no healthy targets, so requests fail with HTTP 503",
     ),
+    "a test listener on the empty group": (
+        listener(1, weights={BLUE: 0, GREEN: 100}),
+        {"traffic/test listener"},
+        "the serving tasks are in app-blue",
+    ),
     "a sticky listener": (listener(0, sticky=True), {"traffic/production listener"}, "stickiness"),
     "no test listener": (
         {"listeners": Fact(LISTENERS[:1])},

@@ -1,10 +1,15 @@
 """Adds the AWS calls that only an operator makes to the blue/green simulation."""
 
 from quorumshift.adapters.aws.listeners import group_name, weights
+from tests.crash.aws import TEST_LISTENER
 from tests.crash.by_ecs import RULE, SERVICE
 from tests.sample import SETTINGS
 
 GROUP = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
+
+
+def _parse_weights(actions):
+    return {group_name(arn): weight for arn, weight in weights(actions).items()}
 
 
 class OperatorCalls:
@@ -32,11 +37,17 @@ class OperatorCalls:
 
     def _get_deployment_group(self, **request):
         response = self._get_group(**request)
-        pair = {"prodTrafficRoute": {"listenerArns": [SETTINGS.listener]}}
+        pair = {
+            "prodTrafficRoute": {"listenerArns": [SETTINGS.listener]},
+            "testTrafficRoute": {"listenerArns": [TEST_LISTENER]},
+        }
         response["deploymentGroupInfo"]["loadBalancerInfo"] = {"targetGroupPairInfoList": [pair]}
         return response
 
     def _modify_listener(self, ListenerArn, DefaultActions):
+        if ListenerArn == TEST_LISTENER:
+            self._service.test = _parse_weights(DefaultActions)
+            return {}
         assert ListenerArn == SETTINGS.listener
         return self._forward(DefaultActions)
 
@@ -45,7 +56,7 @@ class OperatorCalls:
         return self._forward(Actions)
 
     def _forward(self, actions):
-        self._service.lead({group_name(arn): weight for arn, weight in weights(actions).items()})
+        self._service.lead(_parse_weights(actions))
         return {}
 
     def _describe_services(self, **request):

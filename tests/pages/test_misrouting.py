@@ -6,6 +6,7 @@ import re
 import pytest
 
 import tasks.wiring
+from tests.crash.aws import TEST_LISTENER
 from tests.crash.scripted import ACCESS_DENIED
 from tests.crash.shared_listener import SharedListener
 from tests.pages.scenarios import (
@@ -79,6 +80,7 @@ def test_a_console_stop_announces_no_rollback_and_pages_with_the_fix(shell, mome
     assert "ended without a rollback" in everything
     assert not re.search("is being rolled back|[Rr]olling back", everything)
     shell.paste(re.search("`(aws .*?)`", dict(pages(shell))["unfinished"])[1])
+    assert shell.world.service.test == {"blue": 100, "green": 0}
     shell.wait(RECONCILE_SECONDS)
     assert_the_voters_serve(shell, V1)
 
@@ -153,3 +155,45 @@ def test_a_deleted_rule_gets_no_command_that_takes_over_the_default_action(shell
     shell.wait(2 * RECONCILE_SECONDS)
     assert "No rule on the production listener" in dict(pages(shell))["misrouted"]
     assert recommended_command(shell) == "quorumshift doctor"
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_one_command_fixes_both_listeners(shell):
+    deploy(shell, "v2")
+    service = shell.world.service
+    reset_listener(shell, {"blue": 1})
+    service.test = {"blue": 1}
+    shell.wait(RECONCILE_SECONDS)
+    command = recommended_command(shell)
+    assert f"`{command}`" in dict(pages(shell))["misrouted"]
+    shell.paste(command)
+    assert service.production == service.test == {"blue": 0, "green": 100}
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_a_reset_test_rule_gets_a_command_but_pages_nobody(shell, listener):
+    listener.stuck_test_rule = {"blue": 1}
+    shell.wait(2 * RECONCILE_SECONDS)
+    assert pages(shell) == []
+    command = recommended_command(shell)
+    assert command in shell.run(0, "deploy --image v3 --dry-run")
+    shell.paste(command)
+    assert (listener.stuck, listener.stuck_test_rule) == ({}, {"blue": 0, "green": 100})
+    assert recommended_command(shell) is None
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_an_unreadable_test_listener_does_not_hide_a_production_outage(shell):
+    elbv2 = shell.world.aws.operations["elbv2"]
+    describe = elbv2["describe_listeners"]
+
+    def deny_test_listener(**request):
+        if request.get("ListenerArns") == [TEST_LISTENER]:
+            raise ACCESS_DENIED
+        return describe(**request)
+
+    elbv2["describe_listeners"] = deny_test_listener
+    assert "traffic was not checked" in shell.run(0, "status")
+    reset_listener(shell, {"green": 1})
+    shell.paste(recommended_command(shell))
+    assert_the_voters_serve(shell, V1)

@@ -402,3 +402,16 @@ def test_a_deployment_moves_the_configured_listener_rules(group, moves_rules, sh
     group.create()
     group.end(group.deploy(), "Succeeded")
     assert [forwarding.weights(stage.world, rule).get(stage.green, 0) for rule in rules] == shares
+
+
+@pytest.mark.parametrize("kind", ["production", "test"])
+def test_a_deployment_fails_if_a_listener_forwards_to_the_idle_group(
+    group: Group, kind: str
+) -> None:
+    group.create()
+    stage = group.stage
+    listener = getattr(stage, kind)
+    forwarding.send(stage.world, listener, {stage.blue: 0, stage.green: 100})
+    error = group.end(group.deploy(), "Failed")["errorInformation"]
+    assert f"must be behind listener {listener}" in error["message"]
+    assert len(stage.task_sets()) == 1

@@ -105,6 +105,14 @@ class ListenerRoute(_Listeners):
         return frozenset(each for group in self._groups() for each in self._healthy(group))
 
     def _groups(self) -> list[str]:
+        listener = self.describe_listener()
+        routes = [listener["DefaultActions"]]
+        if self._rule_groups:
+            routes = [*self._find_rules(listener["ListenerArn"], self._rule_groups).values()]
+        return [arn for route in routes for arn, weight in weights(route).items() if weight]
+
+    def describe_listener(self) -> dict[str, Any]:
+        """Find the test listener by its port. Raises ``MissingResource``."""
         production = self._elbv2.describe_listeners(ListenerArns=[self._production])["Listeners"]
         listeners = every(
             self._elbv2.describe_listeners,
@@ -115,24 +123,19 @@ class ListenerRoute(_Listeners):
         )
         for listener in listeners:
             if listener["Port"] == self._port:
-                routes = [listener["DefaultActions"]]
-                if self._rule_groups:
-                    routes = [
-                        *self._find_rules(listener["ListenerArn"], self._rule_groups).values()
-                    ]
-                return [arn for route in routes for arn, weight in weights(route).items() if weight]
+                return dict(listener)
         raise MissingResource(
             f"the load balancer has no test listener on port {self._port}; deploy the stack again"
         )
 
 
-class ProductionListener(_Listeners):
-    """Implements ``ports.ProductionRoute``."""
+class ListenerReader(_Listeners):
+    """Reads the service's routes on one listener. Implements ``ports.ProductionRoute``."""
 
     def __init__(
         self, elbv2: Any, listener: Callable[[], str], rule_groups: Collection[str] = ()
     ) -> None:
-        """``listener``: returns the ARN of the production listener, or of its rule."""
+        """``listener``: returns the ARN of the listener, or of its rule."""
         self._elbv2 = elbv2
         self._listener = listener
         self._rule_groups = rule_groups

@@ -283,6 +283,10 @@ def _engine_failed(deployment: Deployment) -> DeploymentAssessment:
         advice = (
             "The hook did not record a result. Check its Lambda function's logs in CloudWatch Logs."
         )
+    if "must be behind listener" in why:
+        advice = (
+            "Run `quorumshift status` for the command that fixes the listener, then deploy again."
+        )
     cause = f"{what} failed: {why}"
     return DeploymentAssessment(DeploymentDecision.FAILED, "RolloutFailed", cause, advice)
 

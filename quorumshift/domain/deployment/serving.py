@@ -31,7 +31,7 @@ class ForwardedGroup:
 
 @dataclass(frozen=True, slots=True)
 class Routing:
-    """The production listener or listener rule.
+    """A listener or listener rule.
 
     ``actions``: its actions, as AWS describes them.
     ``groups``: its target groups and the service's, by ARN.

@@ -1,6 +1,6 @@
-"""Detects production traffic that goes to the wrong tasks, and builds the command that fixes it.
+"""Detects listeners that forward to the wrong tasks, and builds the command that fixes it.
 
-The command only changes the listener. It doesn't stop a task or release a lock, so it can't cost
+The command only changes listeners. It doesn't stop a task or release a lock, so it can't cost
 the quorum, even if the votes move before someone runs it.
 """
 
@@ -16,6 +16,8 @@ from quorumshift.domain.deployment.serving import Routing, merge_groups, who_ser
 from quorumshift.domain.recovery.gaps import Gap
 
 MISROUTED = "misrouted"
+TEST_MISROUTED = "test-misrouted"
+"""Only the test listener is wrong. That blocks deployments, but doesn't affect users."""
 _FINAL_ACTIONS = ("forward", "redirect", "fixed-response")
 _CHECK_TARGETS = "run `quorumshift doctor` to see why the load balancer has no healthy targets"
 _NO_RULE = Gap(
@@ -26,10 +28,16 @@ _NO_RULE = Gap(
 
 
 def find_misrouting(
-    routings: Sequence[Routing], cluster: ClusterObservation, revisions: Mapping[str, str]
+    routings: Sequence[Routing],
+    cluster: ClusterObservation,
+    revisions: Mapping[str, str],
+    test_routings: Sequence[Routing] = (),
 ) -> Gap | None:
     """Report traffic that doesn't reach the right tasks. Call it only between deployments, when
-    the blue tasks are the service's primary ones. ``revisions`` maps addresses to revisions."""
+    the blue tasks are the service's primary ones. ``revisions`` maps addresses to revisions.
+
+    ``test_routings`` must forward to the primary tasks too before the next deployment can start.
+    """
     ready = {node.address for node in cluster.nodes if node.ready}
     primary = {node.address for node in cluster.nodes if node.colour is Colour.BLUE} & ready
     voters = {node.address for node in cluster.voters} & ready
@@ -47,8 +55,11 @@ def find_misrouting(
         choices += [voters, primary]
     matching = (arn for tasks in choices for arn in (*used, *targets) if targets[arn] & tasks)
     destination = next(matching, None)
-    if used == [destination]:
-        return None
+    is_primary = destination is not None and bool(targets[destination] & primary)
+    required = [*routings, *test_routings] if is_primary else routings
+    if destination is not None and used == [destination]:
+        name = groups[destination].group
+        return _check_test_listener(test_routings, destination, name) if is_primary else None
     serving = who_serves(merge_groups(routings), revisions).sentence
     if destination is None:
         # Without a ready voter, the service is still starting or has lost its quorum.
@@ -56,13 +67,31 @@ def find_misrouting(
             return None
         return Gap(MISROUTED, f"The cluster is running, but {serving}", _CHECK_TARGETS)
     name = groups[destination].group
-    wrong = [routing for routing in routings if _list_used(routing) != [destination]]
-    command = " && ".join(build_command(routing, destination) for routing in wrong)
+    command = _build_repair(required, destination)
     return Gap(
         MISROUTED,
         f"All production traffic should go to target group {name}, but {serving}",
         f"send the traffic to {name} by running `{command}`",
     )
+
+
+def _check_test_listener(routings: Sequence[Routing], destination: str, name: str) -> Gap | None:
+    """Report a test listener that doesn't forward everything to the serving target group."""
+    command = _build_repair(routings, destination)
+    if not command:
+        return None
+    return Gap(
+        TEST_MISROUTED,
+        "Users are not affected, but deployments will fail until the test listener forwards to "
+        f"target group {name}",
+        f"point the test listener at {name} by running `{command}`",
+    )
+
+
+def _build_repair(routings: Sequence[Routing], destination: str) -> str:
+    """Return one command line that fixes every wrong route, or nothing if all are correct."""
+    wrong = [routing for routing in routings if _list_used(routing) != [destination]]
+    return " && ".join(build_command(routing, destination) for routing in wrong)
 
 
 def _list_used(routing: Routing) -> list[str]:

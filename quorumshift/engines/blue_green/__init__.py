@@ -13,6 +13,7 @@ from quorumshift.names import HOOKS
 
 if TYPE_CHECKING:
     from quorumshift.domain.deployment.progress import Deployment
+    from quorumshift.domain.deployment.serving import Routing
     from quorumshift.ports.deployments import (
         AlarmReader,
         DeploymentReader,
@@ -83,6 +84,11 @@ class BlueGreen(Engine):
     @abstractmethod
     def production_route(self, context: Context) -> str:
         """Return the ARN of the listener or rule that routes users. Raises ``MissingResource``."""
+
+    def read_required_test_routes(self, context: Context) -> tuple[Routing, ...]:
+        """Read the test listener's routes, if the engine can only deploy while they forward to the
+        serving target group."""
+        return ()
 
     @abstractmethod
     def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:

@@ -13,6 +13,8 @@ from quorumshift.names import HOOKS, kebab
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.adapters.aws.ecs.service import EcsService
+    from quorumshift.adapters.aws.listeners import ListenerRoute
+    from quorumshift.domain.deployment.serving import Routing
     from quorumshift.engines.base import Context
     from quorumshift.function_specs import EngineFunctions
     from quorumshift.ports.deployments import (
@@ -23,7 +25,6 @@ if TYPE_CHECKING:
         TrafficPlan,
     )
     from quorumshift.ports.tasks import TaskDiscovery
-    from quorumshift.ports.traffic import TrialRoute
 
 
 class CodeDeploy(BlueGreen):
@@ -114,7 +115,7 @@ class CodeDeploy(BlueGreen):
 
         return TrafficShifts(*_get_group_arguments(context))
 
-    def test_route(self, context: Context) -> TrialRoute:
+    def test_route(self, context: Context) -> ListenerRoute:
         """Build the adapter that reads which tasks get the test traffic."""
         from quorumshift.adapters.aws.listeners import ListenerRoute
 
@@ -130,7 +131,22 @@ class CodeDeploy(BlueGreen):
             return context.settings.listener
         from quorumshift.engines.codedeploy.groups import TrafficShifts
 
-        return TrafficShifts(*_get_group_arguments(context)).find_production_listener()
+        return TrafficShifts(*_get_group_arguments(context)).find_listener("production")
+
+    def read_required_test_routes(self, context: Context) -> tuple[Routing, ...]:
+        """Read the test listener's routes. A deployment fails unless they forward to the primary
+        task set (CodeDeploy User Guide, "Troubleshoot Amazon ECS deployment issues")."""
+        from quorumshift.adapters.aws.listeners import ListenerReader
+        from quorumshift.engines.codedeploy.groups import TrafficShifts
+
+        if context.settings.listener:  # a command's settings have none
+            listener = self.test_route(context).describe_listener()["ListenerArn"]
+        else:
+            listener = TrafficShifts(*_get_group_arguments(context)).find_listener("test")
+        rule_groups = context.settings.rule_groups
+        return ListenerReader(context.client("elbv2"), lambda: listener, rule_groups).read_routings(
+            {}
+        )
 
     def hook_answers(self, client: Callable[[str], Client]) -> HookAnswers:
         """Build the adapter that sends hook results to CodeDeploy."""

@@ -64,6 +64,7 @@ class CodeDeployNeeds(BlueGreenNeeds):
     principal = "codedeploy.amazonaws.com"
     not_found = not_deployable = _NOT_FOUND_ERRORS
     stack_resources = (read_application,)
+    needs_matching_listeners = True
 
     def read_setup(self, aws: Aws) -> DeploymentSetup:
         """Read the deployment group's settings for ``doctor``."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Literal
 
 from botocore.exceptions import ClientError
 
@@ -159,16 +159,17 @@ class TrafficShifts:
         ).get("terminateBlueInstancesOnDeploymentSuccess") or {}
         return int(termination_option.get("terminationWaitTimeInMinutes") or 0)
 
-    def find_production_listener(self) -> str:
-        """Return the ARN of the group's production listener. Raises ``MissingResource``."""
+    def find_listener(self, kind: Literal["production", "test"]) -> str:
+        """Return the ARN of one of the group's listeners. Raises ``MissingResource``."""
+        route = "prodTrafficRoute" if kind == "production" else "testTrafficRoute"
         pairs = (self._describe_group().get("loadBalancerInfo") or {}).get(
             "targetGroupPairInfoList"
         )
         for pair in pairs or ():
-            for arn in (pair.get("prodTrafficRoute") or {}).get("listenerArns") or ():
+            for arn in (pair.get(route) or {}).get("listenerArns") or ():
                 return str(arn)
         raise MissingResource(
-            f"deployment group {self._group['deploymentGroupName']} has no production listener; "
+            f"deployment group {self._group['deploymentGroupName']} has no {kind} listener; "
             "deploy the stack again"
         )
 

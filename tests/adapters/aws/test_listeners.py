@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.listeners import ListenerRoute, ProductionListener, select_rules
+from quorumshift.adapters.aws.listeners import ListenerReader, ListenerRoute, select_rules
 from quorumshift.domain.deployment.serving import ForwardedGroup
 from quorumshift.domain.errors import MissingResource
 from tests.adapters.aws.api import Api
@@ -55,7 +55,7 @@ def test_where_users_are_led_is_read_with_weights_and_healthy_targets() -> None:
             ]
         },
     )
-    ours = ProductionListener(Client(lambda: api), lambda: "arn:production")
+    ours = ListenerReader(Client(lambda: api), lambda: "arn:production")
     assert ours.leads_to() == (
         ForwardedGroup("app-blue", 0, ("10.0.0.0",)),
         ForwardedGroup("app-green", 100, ()),
@@ -72,7 +72,7 @@ def test_where_users_are_led_is_read_with_weights_and_healthy_targets() -> None:
 )
 def test_a_default_rule_is_modified_through_its_listener(is_default, modifiable):
     api = Api("elbv2", describe_rules={"Rules": [{"IsDefault": is_default, "Actions": []}]})
-    rule = ProductionListener(Client(lambda: api), lambda: "arn:listener-rule/app/a/1/2/3")
+    rule = ListenerReader(Client(lambda: api), lambda: "arn:listener-rule/app/a/1/2/3")
     assert rule.read_routings({})[0].arn == modifiable
 
 
@@ -84,7 +84,7 @@ def test_a_target_group_that_no_listener_uses_is_found_through_the_service():
         describe_target_health={"TargetHealthDescriptions": [target]},
     )
     service = {"taskSets": [{"loadBalancers": [{"targetGroupArn": "targetgroup/green/1"}]}]}
-    (routing,) = ProductionListener(Client(lambda: api), lambda: "arn").read_routings(service)
+    (routing,) = ListenerReader(Client(lambda: api), lambda: "arn").read_routings(service)
     assert list(routing.groups.values()) == [ForwardedGroup("green", 0, (), ("10.0.0.1",))]
 
 

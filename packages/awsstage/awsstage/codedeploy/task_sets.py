@@ -8,7 +8,7 @@ import botocore.exceptions
 
 from awsstage.codedeploy.errors import EventFailed
 from awsstage.codedeploy.models import Colour, Deployment
-from awsstage.codedeploy.traffic import Routes, serving
+from awsstage.codedeploy.traffic import Routes, list_used_groups, serving
 from awsstage.core.world import World
 
 
@@ -38,16 +38,19 @@ class TaskSets:
         return dict(found[0])
 
     def find_blue(self, routes: Routes) -> Colour:
-        """The primary task set; it must be behind the production listener."""
+        """Return the primary task set, which must be behind both listeners (CodeDeploy User Guide,
+        "Troubleshoot Amazon ECS deployment issues")."""
         primary = next((s for s in self.service()["taskSets"] if s["status"] == "PRIMARY"), None)
         if primary is None:
             raise EventFailed("INVALID_ECS_SERVICE", "The service has no primary task set.")
         group = serving(self._world, routes)
-        if group not in [balancer["targetGroupArn"] for balancer in primary["loadBalancers"]]:
-            raise EventFailed(
-                "INVALID_ECS_SERVICE",
-                f"Primary taskset target group must be behind listener {routes.production}",
-            )
+        primary_groups = {balancer["targetGroupArn"] for balancer in primary["loadBalancers"]}
+        for listener in filter(None, (routes.production, routes.test)):
+            if set(list_used_groups(self._world, listener, routes)) != primary_groups:
+                raise EventFailed(
+                    "INVALID_ECS_SERVICE",
+                    f"Primary taskset target group must be behind listener {listener}",
+                )
         return Colour(primary["id"], group, routes.name(group), primary)
 
     def make_green(self, routes: Routes, blue: Colour) -> Colour:

@@ -53,10 +53,7 @@ def serving(world: World, of: Routes) -> str:
 
     Raises :class:`EventFailed` when it is neither or both of the pair.
     """
-    with _or_failed():
-        first, *_ = _find_routes(world, of.production, of.groups.values())
-        shares = forwarding.weights(world, first)
-    weighted = [group for group, weight in shares.items() if weight > 0]
+    weighted = list_used_groups(world, of.production, of)
     if len(weighted) != 1 or weighted[0] not in of.groups.values():
         raise EventFailed(
             "ELASTIC_LOAD_BALANCING_INVALID",
@@ -64,6 +61,17 @@ def serving(world: World, of: Routes) -> str:
             f" {', '.join(weighted) or 'nowhere'}; it must be one of {', '.join(of.groups)}.",
         )
     return weighted[0]
+
+
+def list_used_groups(world: World, listener: str, routes: Routes) -> list[str]:
+    """Return the target groups that get the service's traffic from this listener.
+
+    Raises :class:`EventFailed` if the listener forwards nothing.
+    """
+    with _or_failed():
+        first, *_ = _find_routes(world, listener, routes.groups.values())
+        shares = forwarding.weights(world, first)
+    return [group for group, weight in shares.items() if weight > 0]
 
 
 def send(world: World, listener: str, shares: Mapping[str, int], uncertain: Uncertain) -> None:
