@@ -34,6 +34,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         approve=request.approval,
         was=revision.serves,
         ignored_alarms=state.ignored_alarms,
+        ignores_all_alarms=request.ignore_alarms,
         allows_degraded=state.allows_degraded,
     )
     app.ownership.begin_creation(state)

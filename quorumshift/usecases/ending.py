@@ -267,8 +267,9 @@ class Finalizer:
             return must_go_on(deployment, self.observer.observe(deployment.id))
         # Blue may be stopping. A cluster that cannot be observed does not delay the stop.
         running = deployment.progress is Progress.RUNNING
-        handed_over = running and deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
-        return handed_over and must_go_on(
+        handed_over = deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
+        may_lack_blue = running and (handed_over or deployment.allows_degraded)
+        return may_lack_blue and must_go_on(
             deployment, _try([], lambda: self.observer.observe(deployment.id))
         )
 

@@ -11,6 +11,7 @@ import pytest
 from quorumshift.config import OwnCheck
 from quorumshift.domain.errors import ClusterUnsafe, DeploymentActive
 from quorumshift.registry import server_kind
+from tests.crash.aws import ALARM
 from tests.crash.degraded import ALLOW_DEGRADED_REQUEST, CONDITIONS, DegradedWorld
 from tests.crash.functions import handler
 from tests.crash.machines import HANDOVER
@@ -24,6 +25,7 @@ from tests.crash.scripted import (
     Scripted,
     Stepped,
 )
+from tests.crash.world import FIRST
 
 pytestmark = [pytest.mark.extended, pytest.mark.parametrize("engine", ["codedeploy", "ecs"])]
 ALARMS = {"blue-hosts": "blue", "green-hosts": "green"}
@@ -324,3 +326,35 @@ def test_allow_degraded_does_not_interrupt_a_handover_back_to_blue(engine, state
         world.run_state("VerifyRaft")
         with pytest.raises(DeploymentActive, match="still moving votes"):
             world.run_state(state)
+
+
+@pytest.mark.parametrize("green_voters", [1, 3])
+@pytest.mark.parametrize("second_old_task", ["survives", "stops", "is unhealthy"])
+def test_an_alarm_rolls_back_only_if_the_old_tasks_can_take_the_votes(
+    engine, green_voters, second_old_task
+):
+    world = make_degraded_cluster(engine)
+    with world.checking_invariants():
+        world.begin(FIRST, ALLOW_DEGRADED_REQUEST)
+        world.run_until(lambda: len(find_green_voters(world)) == green_voters, timeout=900)
+        if second_old_task == "stops":
+            world.lose(BLUE_3)
+        elif second_old_task == "is unhealthy":
+            world.task(BLUE_3).healthy = False
+        world.aws.alarms.add(ALARM)
+        world.service.touch()
+        world.run_until(lambda: world.deploy_execution.status != "RUNNING", timeout=400)
+        ended = world.deploy_execution.ended
+    assert ended is not None
+    assert ended.at == ("RolledBack" if second_old_task == "survives" else "Deployed")
+
+
+@pytest.mark.parametrize("has_group_alarms", [False, True])
+def test_a_degraded_rollback_can_ignore_every_alarm(engine, has_group_alarms):
+    world = make_degraded_cluster(engine)
+    if has_group_alarms:
+        add_group_alarms(world)
+    world.aws.alarms.add(ALARM)
+    world.request = {"taskDefinition": "sample:11", "ignoreAlarms": True, "allowDegraded": True}
+    run_with_invariants(world)
+    assert world.end == ("Deployed", "")

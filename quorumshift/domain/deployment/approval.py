@@ -157,9 +157,27 @@ def is_final(deployment: Deployment, cluster: ClusterObservation | None) -> bool
 
 
 def must_go_on(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
-    """Whether it is safer to let a running deployment finish than to stop it: it is final, or the
-    engine is stopping blue, so that too few blue tasks are left to take the votes back."""
-    return is_final(deployment, cluster) or _blue_is_ending(deployment, cluster)
+    """Whether it is safer to let a running deployment finish than to stop it: it is final, or too
+    few blue tasks are left to take the votes back."""
+    return (
+        is_final(deployment, cluster)
+        or _blue_is_ending(deployment, cluster)
+        or _degraded_blue_has_failed(deployment, cluster)
+    )
+
+
+def _degraded_blue_has_failed(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+    """Whether green votes in an ``allowDegraded`` deployment, and blue can't form a quorum again.
+
+    A blue task that isn't ready doesn't count, because the old version may never start.
+    """
+    if not deployment.allows_degraded or deployment.progress is not Progress.RUNNING:
+        return False
+    if cluster is None or cluster.membership_unknown:
+        return False
+    ready_blue = sum(node.colour is Colour.BLUE and node.ready for node in cluster.nodes)
+    green_votes = any(node.colour is Colour.GREEN for node in cluster.voters)
+    return green_votes and ready_blue < quorum(cluster.desired_voters)
 
 
 def _blue_is_ending(deployment: Deployment, cluster: ClusterObservation | None) -> bool:

@@ -23,6 +23,9 @@ _MARK = re.compile(r"\[quorumshift ([0-9a-f]{12}) ([^\[\]]*)\]$")
 _WORD = re.compile(r"over r[0-9]+\b|\S+")
 _SERVED = re.compile(r"was:(sha256:[0-9a-f]{64})")
 _IGNORES = "ignores:"
+_NO_ALARM_ID = "none"
+"""Matches no alarm. If the engine's alarms are off and the mark lists no ID, every release reads
+that as ``ignoreAlarms``. So a deployment whose alarms only our poll watches must list one."""
 _ONE_WAY = "one-way"
 _DEGRADED = "relaxed"
 """With a longer word, the longest mark wouldn't fit into a description."""
@@ -54,6 +57,12 @@ class Mark(KeepsUnknownKeys):
     ignored_alarm_ids: tuple[str, ...] = ()
     allows_degraded: bool = False
 
+    @property
+    def may_be_unsafe_to_roll_back(self) -> bool:
+        """Whether the old tasks may become unable to take the votes back. The engine would roll
+        back for an alarm anyway, so only ``PollDeployment`` may act on alarms."""
+        return self.irreversible or self.allows_degraded
+
 
 def mark_for(
     execution_id: str,
@@ -64,6 +73,7 @@ def mark_for(
     approve: tuple[str, ...] = (),
     was: str = "",
     ignored_alarms: Iterable[str] = (),
+    ignores_all_alarms: bool = False,
     allows_degraded: bool = False,
 ) -> Mark:
     """Build the mark of an execution that replaces the revision ``replaces`` with
@@ -73,6 +83,10 @@ def mark_for(
     before, _, over = replaces.rpartition(":")
     served = int(over) if before == family else None
     ids = tuple(map(alarm_id, ignored_alarms))
+    if ignores_all_alarms:
+        ids = ()
+    elif allows_degraded and not ids:
+        ids = (_NO_ALARM_ID,)
     return Mark(
         digest,
         int(revision),

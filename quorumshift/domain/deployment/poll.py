@@ -222,6 +222,7 @@ def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment
         if problem and seen.waited - problem.waited >= grace:
             return _check_failed(check)
     # In these two cases the engine may not be watching the alarms, so don't wait for it.
+    # The second includes allowDegraded (see ``mark_for``).
     is_up_to_us = seen.deployment.irreversible or seen.deployment.ignored_alarm_ids
     grace = 0 if is_up_to_us else GRACE_SECONDS
     for alarm in seen.alarms:

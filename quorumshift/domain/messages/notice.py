@@ -29,6 +29,7 @@ from quorumshift.domain.messages.rollback import (
     shows_digest_of,
     without_repeated_digest,
 )
+from quorumshift.domain.recovery.rollback import STUCK_ROLLBACK_ADVICE
 from quorumshift.domain.text import one_line, page, pass_or_fail
 
 _LONGEST_SUBJECT = 99
@@ -314,7 +315,8 @@ def still_waiting(service: Sender, deployment: str, reason: str) -> Notification
     text = (
         f"The {service} rollback is stuck moving the votes back to the old tasks: "
         f"{reason.rstrip('. ')}. Meanwhile, the locks are renewed and no voter that the quorum "
-        "needs is removed. The attempt times out 40 minutes after it started."
+        "needs is removed. The attempt times out 40 minutes after it started.\n\n"
+        f"Next: Do not stop any voting task. {STUCK_ROLLBACK_ADVICE}."
     )
     headline = Headline(Event.WAITS, "handing the votes back is blocked")
     return compose(service, headline, _about(deployment), text, (PLAN, STATUS))

@@ -21,7 +21,7 @@ from quorumshift.domain.deployment.progress import Deployment, Progress, StageSt
 from quorumshift.domain.handover.between_deployments import votes_in_place
 from quorumshift.domain.handover.locks import locked_votes, our_locks, unneeded_locks
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
-from quorumshift.domain.recovery.rollback import ATTEMPTS, members_to_remove
+from quorumshift.domain.recovery.rollback import ATTEMPTS, STUCK_ROLLBACK_ADVICE, members_to_remove
 from quorumshift.domain.text import and_list
 
 EVERY_SECONDS = 600
@@ -181,7 +181,10 @@ def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[Gap, ...]:
         f"The rollback of {facts.deployment} is stuck: {ATTEMPTS} reverse handovers failed to "
         f"remove {and_list(votes)} from the cluster"
     )
-    fix = "leave all voters running and run `quorumshift plan` to see what is blocking the rollback"
+    fix = (
+        "leave all voters running and run `quorumshift plan` to see what is blocking the "
+        f"rollback. {STUCK_ROLLBACK_ADVICE}"
+    )
     return (*found, Gap(f"stranded-{facts.deployment}", cause, fix))
 
 

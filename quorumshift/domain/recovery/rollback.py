@@ -19,6 +19,11 @@ ROLLBACK_START_SECONDS = 300
 """Seconds in which the engine must start the rollback, or remove green without one."""
 ATTEMPTS = 3
 """How many reverse handovers are started before the operator has to step in."""
+STUCK_ROLLBACK_ADVICE = (
+    "If the old version cannot start, restore what it needs, such as its image or a secret. Once "
+    "two old tasks are healthy, you can deploy a fix with --replace and --allow-degraded. For the "
+    "steps, run `quorumshift manual blue-green/operations#a-rollback-is-stuck`"
+)
 
 
 class RollbackDecision(StrEnum):

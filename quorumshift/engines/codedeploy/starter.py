@@ -67,12 +67,8 @@ class CodeDeployStarter:
         ignore_alarms: bool = False,
     ) -> StartedDeployment:
         """Create the deployment, or adopt the one that an earlier try of this execution created.
-        See ``ports.DeploymentStarter``.
-
-        CodeDeploy rolls back whenever an alarm fires, even if an irreversible deployment cannot be
-        undone any more. So ``PollDeployment`` watches the alarms of such a deployment instead.
-        """
-        disable_alarms = ignore_alarms or mark.irreversible
+        See ``ports.DeploymentStarter``."""
+        disable_alarms = ignore_alarms or mark.may_be_unsafe_to_roll_back
         own_id = self._finder.find(mark.execution, since) or self._find_own_or_refuse(
             mark.execution
         )

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.approval import must_go_on
 from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.deployment.strategy import RECONCILE, VOTE_RETURN_STAGES
 from quorumshift.domain.handover.steps import RETURNED
@@ -110,9 +111,12 @@ class HandoverGate:
         """
         started_by_us = details.revision is not None
         watches_alarms = started_by_us and not details.ignores_alarms
-        return watches_alarms and any(
+        is_firing = watches_alarms and any(
             alarm.firing and not details.ignores(alarm.name) for alarm in self.alarms.describe()
         )
+        if is_firing and details.allows_degraded:
+            return not must_go_on(details, self.observer.observe(details.id))
+        return is_firing
 
     def _update_time_waited(self, call: HookCall) -> HookCall:
         """Return the call with ``waited`` raised to the time that has really passed since the first

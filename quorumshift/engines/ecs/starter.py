@@ -92,7 +92,9 @@ class ServiceStarter:
             parse_strategy(config).settings(0 if mark.irreversible else self._bake_minutes),
             # ECS has no per-deployment alarm list, and removing a name would be permanent. So
             # PollDeployment watches the remaining alarms when some are ignored.
-            watched=not (ignore_alarms or mark.irreversible or mark.ignored_alarm_ids),
+            watched=not (
+                ignore_alarms or mark.may_be_unsafe_to_roll_back or mark.ignored_alarm_ids
+            ),
         )
         update = {
             **self._which,

@@ -26,7 +26,6 @@ from tests.domain.handover.model.worlds import (
     tidy,
 )
 
-pytestmark = pytest.mark.slow
 THREE = Rules((3, 3), 3, Policy(), faults=1, late=True, last=True)
 HUNG, GONE = N(BLUE, VOTER, alive=False), N(NONE, VOTER, alive=False)
 
@@ -35,8 +34,9 @@ def start(healthy, green, *failed):
     return [tidy((*nodes, *failed)) for nodes in ordinary(healthy, green)]
 
 
+RUNS_IN_CI = "two voters are left"
 SETS = {
-    "two voters are left": (THREE, start(2, 3)),
+    RUNS_IN_CI: (THREE, start(2, 3)),
     "one voter is left": (THREE, start(1, 3)),
     "a stopped task is still a voter": (THREE, start(2, 3, GONE)),
     "a voter is hung": (THREE, start(2, 3, HUNG)),
@@ -87,7 +87,13 @@ class DegradedCheck(Check):
         self.require(has_dead_learner or not can_finish, "the rollback never ends", world, None)
 
 
-@pytest.mark.parametrize("name", SETS)
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=pytest.mark.extended if name == RUNS_IN_CI else pytest.mark.slow)
+        for name in SETS
+    ],
+)
 def test_a_degraded_cluster_is_handed_over_or_rolled_back_safely(name):
     rules, starts = SETS[name]
     check = DegradedCheck(rules, planner=plan_with_override)
@@ -95,11 +101,13 @@ def test_a_degraded_cluster_is_handed_over_or_rolled_back_safely(name):
     assert {"done green", "done blue"} <= check.ends.keys()
 
 
+@pytest.mark.slow
 def test_the_check_finds_a_rollback_that_waits_for_a_third_blue_voter():
     with pytest.raises(Flaw, match="the rollback never ends"):
         DegradedCheck(THREE).run(start(2, 3))
 
 
+@pytest.mark.slow
 def test_the_check_finds_a_rollback_to_a_single_copy(monkeypatch):
     monkeypatch.setattr(degraded, "_FEWEST_COPIES", 1)
     with pytest.raises(Flaw, match=r"tolerance is broken|fewer voters"):
