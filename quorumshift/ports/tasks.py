@@ -29,6 +29,7 @@ class Roster:
     ``scaled_in``: when ECS last stopped a serving task because fewer were wanted, in epoch seconds;
     ``None``: not lately, or a task was lost after that.
     ``unreadable``: our tags whose values cannot be read, each with its place.
+    ``green_is_primary``: the deployment's own task set has become the service's primary one.
     """
 
     tasks: tuple[Task, ...]
@@ -38,6 +39,7 @@ class Roster:
     replacement: Replacement | None = None
     scaled_in: float | None = None
     unreadable: tuple[str, ...] = ()
+    green_is_primary: bool = False
 
 
 @dataclass(frozen=True, slots=True)

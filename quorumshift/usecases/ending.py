@@ -19,8 +19,6 @@ from quorumshift.domain.deployment.serving import Serving, who_serves
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
 from quorumshift.domain.handover.locks import unneeded_locks
 from quorumshift.domain.recovery.rollback import (
-    ROLLBACK_VISIBLE_SECONDS,
-    lacks_rollback,
     left_behind,
     members_to_remove,
 )
@@ -28,6 +26,7 @@ from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import AutoScaling, Builds, TaskDiscovery
 from quorumshift.ports.traffic import ProductionRoute
+from quorumshift.usecases.missing_rollback import is_left_on_green
 from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
 from quorumshift.usecases.retries import describe_with_superseded_reason, find_other_deployment
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -84,18 +83,6 @@ def _sentence(text: str) -> str:
     return (
         f"{text[:1].upper()}{text[1:]}" if text.startswith(("no traffic ", "traffic is ")) else text
     )
-
-
-def confirm_no_rollback(deployment: Deployment, deployments: Deployments, clock: Clock) -> bool:
-    """Whether a deployment ended without a rollback, as after "Stop deployment" in CodeDeploy's
-    console. This waits as long as a rollback can take to be listed."""
-    deadline = clock.now() + ROLLBACK_VISIBLE_SECONDS
-    while lacks_rollback(deployment):
-        if clock.now() >= deadline:
-            return True
-        clock.sleep(1)
-        deployment = deployments.describe(deployment.id)
-    return False
 
 
 T = TypeVar("T")
@@ -213,13 +200,17 @@ class Finalizer:
         """Whether the votes must be moved back to blue.
 
         ``was``: the deployment's progress when it was found; a running one may have begun to move
-        votes. They must not move back after a success, once another deployment has started, or
-        after the last old voter of an irreversible deployment has left.
+        votes. They must not move back after a success, once another deployment has started, after
+        the last old voter of an irreversible deployment has left, or if green stays primary.
         """
         described, over = describe_with_superseded_reason(self.deployments, deployment)
         if over or self._is_final(described):
             return False
-        return was is Progress.RUNNING or bool(members_to_remove(self.observer.observe(deployment)))
+        if was is Progress.RUNNING:
+            return True
+        if is_left_on_green(described, self.observer):
+            return False
+        return bool(members_to_remove(self.observer.observe(deployment)))
 
     def left_behind(self, deployment: str | None) -> bool:
         """Whether a failed execution left a running deployment, votes, locks or suspended scaling
@@ -231,7 +222,8 @@ class Finalizer:
             return True
         if find_other_deployment(self.deployments, deployment, described.undone_by):
             return False
-        if described.progress is not Progress.SUCCEEDED:
+        has_succeeded = described.progress is Progress.SUCCEEDED
+        if not (has_succeeded or is_left_on_green(described, self.observer)):
             return left_behind(self.observer.observe(deployment), self.policy)
         if self.scaling.suspended_for() == deployment:
             return True

@@ -25,6 +25,7 @@ from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader, Evidence
 from quorumshift.ports.raft import Draining, RaftControl, Ready
 from quorumshift.ports.system import Clock
+from quorumshift.usecases.missing_rollback import confirm_left_on_green
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.retries import why_superseded
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -112,11 +113,23 @@ class Handover:
         details = self._deployments.brief(deployment)
         superseded_reason = why_superseded(self._deployments, details)
         stopped = details.progress is not Progress.RUNNING
+        if stopped and not (superseded_reason or details.undone_by):
+            superseded_reason = self._explain_if_left_on_green(deployment)
         return ClusterState(
             self._observer.observe(deployment),
             stopped,
             superseded=superseded_reason,
             allows_degraded=details.allows_degraded,
+        )
+
+    def _explain_if_left_on_green(self, deployment: str) -> str:
+        """Return why the votes must not move back to blue, or an empty string if they may."""
+        details = self._deployments.describe(deployment)
+        if not confirm_left_on_green(details, self._observer, self._deployments, self._clock):
+            return ""
+        return (
+            f"Deployment {deployment} ended without a rollback, and its tasks are the primary task "
+            "set. The reconciler will move any remaining votes to them."
         )
 
     def find_active_deployment(self) -> str:

@@ -182,6 +182,10 @@ class Observer(HealthWait):
             return seen
         return wait_after_scale_in(seen, roster.scaled_in, self._policy)
 
+    def is_green_primary(self, deployment: str) -> bool:
+        """Whether this deployment's tasks have become the service's primary task set."""
+        return self._discovery.roster(deployment).green_is_primary
+
     @property
     def compares(self) -> bool:
         """Whether the server kind can compare its members' copies."""

@@ -45,6 +45,7 @@ from quorumshift.ports.tasks import AutoScaling
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.ending import Finalizer
 from quorumshift.usecases.hooks import HookInvocation, send_result
+from quorumshift.usecases.missing_rollback import is_left_on_green
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
 from quorumshift.usecases.retries import RetryBudget, find_other_deployment
@@ -195,6 +196,7 @@ class PeriodicReconciler:
             cluster=self.observer.observe(latest.id if running or rolling_back else None),
             ours=details,
             undoing=rolling_back,
+            left_on_green=not rolling_back and is_left_on_green(details, self.observer),
             other=other,
             followed=seconds_since_end is None or seconds_since_end < WATCHDOG_GRACE_SECONDS,
             moving=handover_running,

@@ -157,6 +157,9 @@ class Preemptor:
                 reason="no other deployment was in progress",
             )
         deployment = self.monitor.deployments.describe(other)
+        if self.monitor.stays_on_green(deployment):
+            reason = f"deployment {other} has ended without a rollback"
+            return self._free_after_handover(replace(preemption, stopped=False, reason=reason))
         if deployment.progress is not Progress.RUNNING:
             return self._poll_rollback(preemption, poll_seconds)
         cluster = self.monitor.observer.observe(other)
@@ -239,6 +242,11 @@ class Preemptor:
             preemption = replace(preemption, stopped=False)
         elif rollback.decision is not RollbackDecision.DONE:
             return preemption
+        return self._free_after_handover(preemption)
+
+    def _free_after_handover(self, preemption: Preemption) -> Preemption:
+        """Report that the service is free, unless the other deployment's handover is running."""
+        other = preemption.deployment
         if self.monitor.handovers.state(other).running:
             return replace(
                 preemption, reason=f"the handover for deployment {other} is still in progress"

@@ -36,6 +36,7 @@ from quorumshift.logs import logger
 from quorumshift.ports.deployments import AlarmReader, Deployments, Evidence, Handovers
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
+from quorumshift.usecases.missing_rollback import confirm_left_on_green
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
 from quorumshift.usecases.retries import describe_with_superseded_reason
@@ -251,6 +252,10 @@ class DeploymentMonitor:
                 raise _build_rollback_failed_error(deployment, reason) from error
             return replace(status, decision=RollbackDecision.WAIT, reason=reason)
 
+    def stays_on_green(self, deployment: Deployment) -> bool:
+        """Whether the deployment ended with green as the primary task set, and has no rollback."""
+        return confirm_left_on_green(deployment, self.observer, self.deployments, self.clock)
+
     def _advance_rollback(
         self, deployment: str, status: RollbackStatus, intervals: PollIntervals
     ) -> RollbackStatus:
@@ -260,6 +265,11 @@ class DeploymentMonitor:
         Raises ``CannotRollBack`` or ``RollbackFailed`` if the rollback can't finish.
         """
         details, superseded_reason = describe_with_superseded_reason(self.deployments, deployment)
+        if self.stays_on_green(details):
+            raise CannotRollBack(
+                f"deployment {deployment} ended without a rollback after its tasks had become the "
+                "primary task set, so the new version stays and the votes are not moved back"
+            )
         rollback = self.deployments.describe(details.undone_by) if details.undone_by else None
         observation = RollbackObservation(
             waited=status.waited,

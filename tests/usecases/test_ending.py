@@ -24,8 +24,8 @@ from quorumshift.usecases.ending import (
     PATIENCE_SECONDS,
     Finalizer,
     TrafficMeter,
-    confirm_no_rollback,
 )
+from quorumshift.usecases.missing_rollback import confirm_no_rollback
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.usecases.service import DEPLOYMENT, MemoryService

@@ -190,6 +190,8 @@ class Messages:
             advice = f"{advice} {_WITHOUT_SNAPSHOT}".lstrip()
         if touched:
             advice = _REPAIRS.get(failure.code) or f"{self.how_to_check} {advice}".rstrip()
+            if failure.code == "CannotRollBack" and state.stop and state.stop.no_rollback:
+                advice = _advise_after_late_stop(state)
             stop = for_execution(state, "stop", "stop the deployment if it is still running")
             commands = (STATUS, stop, PLAN)
         else:
@@ -235,7 +237,8 @@ class Messages:
             return Headline(Event.OTHER, "ended without a rollback"), (
                 f"Deployment {deployment} has ended, but no rollback has started, so the new tasks "
                 "keep any traffic that they had. Do not stop them, because they may be voters. "
-                "Run `quorumshift status` for the command that moves the traffic back"
+                "If the traffic can be moved back, `quorumshift status` prints the command. "
+                "Another notification will follow with the next steps"
             )
         stopped = state.stop and state.stop.was_running
         how = "is being stopped and" if stopped else "has ended, and is being"
@@ -326,6 +329,20 @@ def caught(error: CaughtError) -> Failure:
     prefixed = (text for prefix, text in _ADVICE.items() if error.name.startswith(prefix))
     advice = _REPAIRS.get(error.name) or next(prefixed, "")
     return Failure(error.name, without_retry_hint(error.message), advice=advice)
+
+
+def _advise_after_late_stop(state: DeployState) -> str:
+    """Return the advice for a deployment that was stopped after green had become primary."""
+    old, _ = revision_names(state)
+    cleanup = (
+        "Delete the old task set once none of its tasks votes, as described in "
+        "`quorumshift manual blue-green/operations#a-stopped-deployment-kept-the-new-version`."
+    )
+    if state.irreversible:
+        return (
+            f"{cleanup} Then deploy a fix if needed, because {old} may be unable to read the data."
+        )
+    return f"{cleanup} Then, to return to {old}, run `quorumshift rollback`."
 
 
 def _may_be_rollback(state: DeployState) -> bool:

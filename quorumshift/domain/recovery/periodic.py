@@ -94,6 +94,7 @@ class PeriodicObservation:
     ``foreign``: the deployment of somebody else that runs or is being rolled back. ``cluster`` and
     ``reverse_handovers`` are then about this one.
     ``unguarded``: its id if it runs without our hooks, or empty.
+    ``left_on_green``: ``ours`` ended without a rollback, and its tasks are the primary task set.
     """
 
     cluster: ClusterObservation
@@ -107,6 +108,7 @@ class PeriodicObservation:
     suspended_for: str | None = None
     foreign: Deployment | None = None
     unguarded: str = ""
+    left_on_green: bool = False
 
     @property
     def deployment(self) -> str:
@@ -255,7 +257,8 @@ def _votes(
 ) -> list[PeriodicAction]:
     """The actions on votes: back to blue during a rollback, and to the tasks after it."""
     undone = facts.ours is not None and facts.ours.progress is not Progress.SUCCEEDED
-    if votes and undone and not facts.final and facts.reverse_handovers < ATTEMPTS:
+    must_return = undone and not (facts.final or facts.left_on_green)
+    if votes and must_return and facts.reverse_handovers < ATTEMPTS:
         return [PeriodicAction.REVERSE_HANDOVER]
     if facts.running or facts.undoing:
         return []

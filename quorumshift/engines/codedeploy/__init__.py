@@ -87,7 +87,9 @@ class CodeDeploy(BlueGreen):
 
         settings = context.settings
         return CodeDeployDeployments(
-            *_get_group_arguments(context), f"{settings.cluster}:{settings.service}"
+            *_get_group_arguments(context),
+            f"{settings.cluster}:{settings.service}",
+            find_primary=lambda: self.discovery(context).find_primary_deployment(),
         )
 
     def starter(self, context: Context) -> DeploymentStarter:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -69,9 +69,9 @@ class DeploymentFinder:
         """List the deployments that haven't ended, whoever started them."""
         return self._list_deployments(includeOnlyStatuses=list(ACTIVE))
 
-    def list_succeeded(self) -> Iterator[tuple[dict[str, Any], Mark]]:
-        """List the successful deployments that quorumshift started, each with its mark."""
-        return _filter_ours(self._list_deployments(includeOnlyStatuses=["Succeeded"]))
+    def list_succeeded_or_stopped(self) -> Iterator[tuple[dict[str, Any], Mark]]:
+        """List quorumshift's successful and stopped deployments, each with its mark."""
+        return _filter_ours(self._list_deployments(includeOnlyStatuses=["Succeeded", "Stopped"]))
 
     def list_ours(self, since: str) -> Iterator[tuple[dict[str, Any], Mark]]:
         """List the deployments that quorumshift started after ``since`` (ISO 8601), each with its
@@ -120,8 +120,17 @@ def _filter_ours(deployments: Iterable[dict[str, Any]]) -> Iterator[tuple[dict[s
 class CodeDeployDeployments:
     """Implements ``ports.Deployments`` for one deployment group."""
 
-    def __init__(self, codedeploy: Any, application: str, group: str, target: str) -> None:
-        """``target`` is the ID of a deployment's only target, in the form ``cluster:service``."""
+    def __init__(
+        self,
+        codedeploy: Any,
+        application: str,
+        group: str,
+        target: str,
+        find_primary: Callable[[], str],
+    ) -> None:
+        """``target`` is the ID of a deployment's only target, in the form ``cluster:service``.
+        ``find_primary`` returns the ID of the deployment that created the primary task set."""
+        self._find_primary = find_primary
         self._codedeploy = codedeploy
         self._finder = DeploymentFinder(codedeploy, application, group)
         self._target = target
@@ -197,10 +206,20 @@ class CodeDeployDeployments:
         """Return the successful deployments that quorumshift started, newest first.
 
         Each has its revision, the revision that it replaced (``over``), and that one's digest
-        (``was``).
+        (``was``). A deployment that was stopped without a rollback counts while its tasks are the
+        primary task set, so that ``rollback`` can undo it.
         """
+        ended = [
+            (info, mark)
+            for info, mark in self._finder.list_succeeded_or_stopped()
+            if info["status"] == "Succeeded"
+            or not (info.get("rollbackInfo") or {}).get("rollbackDeploymentId")
+        ]
+        stopped = {info["deploymentId"] for info, _ in ended if info["status"] == "Stopped"}
+        if stopped:
+            stopped.discard(self._find_primary())
         succeeded = sorted(
-            self._finder.list_succeeded(),
+            ((info, mark) for info, mark in ended if info["deploymentId"] not in stopped),
             key=lambda pair: pair[0]["createTime"],  # CodeDeploy documents no order
             reverse=True,
         )

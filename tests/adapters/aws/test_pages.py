@@ -146,7 +146,7 @@ def deployments() -> Any:
         list_deployments=in_pages("deployments", ["d-1"]),
         batch_get_deployments={"deploymentsInfo": [{"deploymentId": "d-1"}]},
     )
-    return CodeDeployDeployments(api, "a", "g", "t").active()
+    return CodeDeployDeployments(api, "a", "g", "t", lambda: "").active()
 
 
 def executions() -> Any:

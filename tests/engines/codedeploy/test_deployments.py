@@ -30,7 +30,9 @@ from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, Group
 
 
 def deployments(api: Api) -> CodeDeployDeployments:
-    return CodeDeployDeployments(Client(lambda: api), "sample", "sample", "sample-cluster:sample")
+    return CodeDeployDeployments(
+        Client(lambda: api), "sample", "sample", "sample-cluster:sample", lambda: "d-9"
+    )
 
 
 def succeeded(number: int, revision: int, over: int, **more: Any) -> dict[str, Any]:
@@ -57,6 +59,22 @@ def test_what_ended_well_is_told_newest_first_whatever_the_order_of_lists() -> N
     assert told == (*[Deployed(9, 9)] * 50, Deployed(9, 7), Deployed(7, 1))
     assert previous(9, told) == 7
     assert all(len(one["deploymentIds"]) <= 25 for one in api.asked("batch_get_deployments"))
+
+
+@pytest.mark.parametrize(
+    ("number", "rollback", "counts"),
+    [
+        pytest.param(9, "", True, id="primary"),
+        pytest.param(9, "d-10", False, id="primary, but rolling back"),
+        pytest.param(8, "", False, id="not primary"),
+    ],
+)
+def test_a_stopped_deployment_counts_only_if_its_tasks_stay_primary(number, rollback, counts):
+    stopped = succeeded(
+        number, 9, 7, status="Stopped", rollbackInfo={"rollbackDeploymentId": rollback}
+    )
+    history = deployments(Group(stopped).api(refusal("Nothing"))).ended_well()
+    assert (Deployed(9, 7) in history) is counts
 
 
 def looked_at(info: dict[str, Any], target: Any = None) -> Any:

@@ -322,6 +322,7 @@ class EcsService:
             unreadable=tuple(_unreadable(service, found)),
             desired=int(service["desiredCount"]),
             steady=_is_steady(sets, deployment),
+            green_is_primary=_find_primary_deployment(sets) == deployment,
             stopping=tuple(
                 address
                 for task in found
@@ -394,6 +395,10 @@ class EcsService:
         """ARN of the task definition that serves now. It is the primary task set's: the service's
         own one is the template's."""
         return str(self._primary(self._describe_service())["taskDefinition"])
+
+    def find_primary_deployment(self) -> str:
+        """Return the ID of the deployment that created the primary task set, or an empty string."""
+        return _find_primary_deployment(self._task_sets(self._describe_service()))
 
     def blueprint(self, port: int) -> Blueprint:
         """The settings of the serving task set. ``port``: the one behind the load balancer, which
@@ -471,6 +476,11 @@ def _unreadable(service: dict[str, Any], tasks: Iterable[dict[str, Any]]) -> Ite
         for key, text in tags_named(LOCK_TAG, task.get("tags")).items():
             if task.get("desiredStatus") != _STOPPED and read_lock_record(text) is None:
                 yield f"{key} of task {task_id(task['taskArn'])}"
+
+
+def _find_primary_deployment(sets: Sequence[dict[str, Any]]) -> str:
+    primary = next((task_set for task_set in sets if task_set.get("status") == _PRIMARY), {})
+    return str(primary.get("externalId") or "")
 
 
 def _colours(sets: Sequence[dict[str, Any]], deployment: str | None) -> dict[str, Colour]:
