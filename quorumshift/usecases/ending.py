@@ -268,8 +268,8 @@ class Finalizer:
     def _stop_if_running(self, deployment: str) -> str:
         described = self.deployments.describe(deployment)
         goes_on = (
-            f"Deployment {deployment} can no longer be rolled back because the last old voter has "
-            "been removed, so it will run to completion"
+            f"Deployment {deployment} can no longer be rolled back because the old tasks cannot "
+            "take the votes back, so it will run to completion"
         )
         if self._is_final(described):
             return goes_on

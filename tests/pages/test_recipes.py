@@ -15,6 +15,7 @@ import pytest
 from quorumshift.cli.main import main
 from tests.crash.aws import ALARM
 from tests.crash.functions import Clock
+from tests.crash.machines import ARNS, HANDOVER
 from tests.crash.rolling.ecs import SERVICES
 from tests.crash.service import LOST
 from tests.pages.blocks import ROOT
@@ -278,7 +279,7 @@ def test_deploy_replaces_the_image(shell, script):
     assert_settles_on(shell, V2)
 
 
-@recipe("aws stepfunctions start-execution .*", EVERY_LAYOUT)
+@recipe(r"aws stepfunctions start-execution .* \$DEPLOY .*", EVERY_LAYOUT)
 def test_the_aws_cli_starts_a_deployment(shell, script):
     shell.paste(script, DEPLOY=SETTINGS.deploy)
     assert_settles_on(shell, V2)
@@ -470,6 +471,33 @@ def test_deleting_the_leftover_task_set_completes_a_missing_rollback(shell, scri
     assert_settles_on(shell, V1)
     deploy(shell, "v2")
     assert_settles_on(shell, V2)
+
+
+@recipe(r"aws stepfunctions start-execution .* \$HANDOVER .*", BLUE_GREEN)
+@pytest.mark.parametrize("has_given_up", [False, True])
+def test_restoring_the_old_version_ends_a_stuck_rollback(shell, script, has_given_up, monkeypatch):
+    monkeypatch.setattr("quorumshift.domain.handover.iteration.LONGEST_SECONDS", 200)
+    world, service = shell.world, shell.world.service
+    old = service.primary
+    deploy_until_a_new_node_votes(shell)
+    shell.until(lambda: V1 not in images(shell))
+    deployment = world.engine.running()
+    world.engine.stop(deployment)
+    pending = []
+    with monkeypatch.context() as patch:
+        patch.setattr(service, "_runs", pending.append)  # no replacement starts
+        for task in old.tasks[:2]:
+            service.end(task, LOST)
+        shell.wait(1200 if has_given_up else 150)
+    alert = next(text for _, subject, text in world.aws.messages if "is blocked" in subject)
+    assert "operations#a-rollback-is-stuck" in alert
+    for task in pending:
+        service._runs(task)
+    if has_given_up:
+        shell.wait(RECONCILE_SECONDS)
+        assert V3 in images(shell)
+        shell.paste(script, HANDOVER=ARNS[HANDOVER], DEPLOYMENT=deployment.id)
+    assert_settles_on(shell, V1)
 
 
 @recipe("aws ecs stop-task .*", BLUE_GREEN)

@@ -58,7 +58,8 @@ _REPAIRS = {
     "CannotRollBack": "Remove scale-in protection from the old tasks (aws ecs "
     "update-task-protection). Run `quorumshift status` to list them.",
     "RollbackFailed": "Do not stop any voting task. Run `quorumshift plan` to see which tasks "
-    "are voters and what is blocking the rollback.",
+    "are voters and what is blocking the rollback. If the old version cannot start, follow "
+    "`quorumshift manual blue-green/operations#a-rollback-is-stuck`.",
     "TrafficAstray": "Run `quorumshift doctor` to check the production listener and the health "
     "of its targets.",
 }
