@@ -197,3 +197,15 @@ def test_an_unreadable_test_listener_does_not_hide_a_production_outage(shell):
     reset_listener(shell, {"green": 1})
     shell.paste(recommended_command(shell))
     assert_the_voters_serve(shell, V1)
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_a_deployment_that_fails_because_of_a_listener_points_to_the_repair(shell):
+    shell.run(0, "deploy --image v3 --no-wait")
+    shell.until(shell.world.engine.running)
+    deployment = shell.world.engine.running()
+    deployment.process.kill()
+    deployment.status, deployment.code = "Failed", "INVALID_ECS_SERVICE"
+    deployment.message = f"Primary taskset target group must be behind listener {TEST_LISTENER}"
+    shell.until_ended()
+    assert "the command that fixes the listener" in shell.world.aws.messages[-1][2]
