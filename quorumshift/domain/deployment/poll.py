@@ -222,6 +222,7 @@ def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment
         if problem and seen.waited - problem.waited >= grace:
             return _check_failed(check)
     # In these two cases the engine may not be watching the alarms, so don't wait for it.
+    # The second includes allowDegraded (see ``mark_for``).
     is_up_to_us = seen.deployment.irreversible or seen.deployment.ignored_alarm_ids
     grace = 0 if is_up_to_us else GRACE_SECONDS
     for alarm in seen.alarms:
@@ -282,6 +283,10 @@ def _engine_failed(deployment: Deployment) -> DeploymentAssessment:
     if deployment.ended_by is EndedBy.CHECK:
         advice = (
             "The hook did not record a result. Check its Lambda function's logs in CloudWatch Logs."
+        )
+    if "must be behind listener" in why:
+        advice = (
+            "Run `quorumshift status` for the command that fixes the listener, then deploy again."
         )
     cause = f"{what} failed: {why}"
     return DeploymentAssessment(DeploymentDecision.FAILED, "RolloutFailed", cause, advice)

@@ -21,7 +21,7 @@ from quorumshift.domain.deployment.progress import Deployment, Progress, StageSt
 from quorumshift.domain.handover.between_deployments import votes_in_place
 from quorumshift.domain.handover.locks import locked_votes, our_locks, unneeded_locks
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
-from quorumshift.domain.recovery.rollback import ATTEMPTS, members_to_remove
+from quorumshift.domain.recovery.rollback import ATTEMPTS, STUCK_ROLLBACK_ADVICE, members_to_remove
 from quorumshift.domain.text import and_list
 
 EVERY_SECONDS = 600
@@ -94,6 +94,7 @@ class PeriodicObservation:
     ``foreign``: the deployment of somebody else that runs or is being rolled back. ``cluster`` and
     ``reverse_handovers`` are then about this one.
     ``unguarded``: its id if it runs without our hooks, or empty.
+    ``left_on_green``: ``ours`` ended without a rollback, and its tasks are the primary task set.
     """
 
     cluster: ClusterObservation
@@ -107,6 +108,7 @@ class PeriodicObservation:
     suspended_for: str | None = None
     foreign: Deployment | None = None
     unguarded: str = ""
+    left_on_green: bool = False
 
     @property
     def deployment(self) -> str:
@@ -181,7 +183,10 @@ def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[Gap, ...]:
         f"The rollback of {facts.deployment} is stuck: {ATTEMPTS} reverse handovers failed to "
         f"remove {and_list(votes)} from the cluster"
     )
-    fix = "leave all voters running and run `quorumshift plan` to see what is blocking the rollback"
+    fix = (
+        "leave all voters running and run `quorumshift plan` to see what is blocking the "
+        f"rollback. {STUCK_ROLLBACK_ADVICE}"
+    )
     return (*found, Gap(f"stranded-{facts.deployment}", cause, fix))
 
 
@@ -252,7 +257,8 @@ def _votes(
 ) -> list[PeriodicAction]:
     """The actions on votes: back to blue during a rollback, and to the tasks after it."""
     undone = facts.ours is not None and facts.ours.progress is not Progress.SUCCEEDED
-    if votes and undone and not facts.final and facts.reverse_handovers < ATTEMPTS:
+    must_return = undone and not (facts.final or facts.left_on_green)
+    if votes and must_return and facts.reverse_handovers < ATTEMPTS:
         return [PeriodicAction.REVERSE_HANDOVER]
     if facts.running or facts.undoing:
         return []
