@@ -11,6 +11,7 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.data import from_json, table
 from quorumshift.domain.observing import NOT_GUARDED
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, RECOVER_ADVICE
+from quorumshift.domain.recovery.routing import MISROUTED
 from quorumshift.domain.text import and_list, nodes_are
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.report.reading import is_declared
@@ -102,7 +103,7 @@ def _next(found: Status, quorum: bool | None) -> str:
         return "run `quorumshift doctor`"
     if quorum is False:
         return RECOVER_ADVICE
-    if found.get("misrouted"):
+    if table(found, "misrouted").get("code") == MISROUTED:
         return str(found["misrouted"]["fix"])
     if found.get("hold") and not execution:
         return str(found["hold"]["ways"])
@@ -118,6 +119,8 @@ def _next(found: Status, quorum: bool | None) -> str:
         return f"{_advice_while_deploying(found)}; a deployment is in progress"
     if found["cluster"].get("decision") != Decision.PROCEED:
         return "run `quorumshift verify`, and do not deploy until it passes"
+    if found.get("misrouted"):  # only the test listener is wrong
+        return str(found["misrouted"]["fix"])
     if table(found, "due").get("rule"):
         return "some nodes must be replaced (see `due` below)"
     return "read `risk` below before you deploy" if found.get("risk") else "nothing"

@@ -46,8 +46,9 @@ def inputs_of_a_push(folder, commit):
 
 def test_a_push_is_built_only_if_the_configuration_has_a_build(tmp_path):
     shutil.copy(ROOT / "tests/testdata/rolling.toml", tmp_path / "quorumshift.toml")
-    assert inputs_of_a_push(tmp_path, "0a1b2c3") == {"image": "0a1b2c3"}
+    config = {"config": "quorumshift.toml"}
+    assert inputs_of_a_push(tmp_path, "0a1b2c3") == config | {"image": "0a1b2c3"}
     (tmp_path / "task-definition.json").touch()
     of_file = {"task-definition": "task-definition.json", "every-node": "true"}
-    assert inputs_of_a_push(tmp_path, "0a1b2c3") == of_file | {"image": "0a1b2c3"}
-    assert inputs_of_a_push(ROOT, "0a1b2c3") == {"source": "a/b@0a1b2c3"}
+    assert inputs_of_a_push(tmp_path, "0a1b2c3") == config | of_file | {"image": "0a1b2c3"}
+    assert inputs_of_a_push(ROOT, "0a1b2c3") == config | {"source": "a/b@0a1b2c3"}

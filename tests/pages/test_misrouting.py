@@ -16,6 +16,7 @@ from tests.pages.scenarios import (
     assert_settles_on,
     deploy,
     faults,
+    hang,
     images,
     locked,
     pages,
@@ -180,6 +181,13 @@ def test_a_reset_test_rule_gets_a_command_but_pages_nobody(shell, listener):
     shell.paste(command)
     assert (listener.stuck, listener.stuck_test_rule) == ({}, {"blue": 0, "green": 100})
     assert recommended_command(shell) is None
+
+
+@pytest.mark.parametrize("layout", ["codedeploy"])
+def test_a_hung_voter_is_more_urgent_than_the_test_listener(shell):
+    shell.world.service.test = {"green": 1}
+    hang(shell, voters(shell)[1])
+    assert recommended_command(shell).startswith("quorumshift replace")
 
 
 @pytest.mark.parametrize("layout", ["codedeploy"])

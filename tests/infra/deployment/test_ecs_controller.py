@@ -72,7 +72,7 @@ def test_the_functions_exist_before_the_service_that_asks_them() -> None:
     (service,) = (one for one in resources.values() if one["Type"] == "AWS::ECS::Service")
     needed = ("AWS::Lambda::Function", "AWS::StepFunctions::StateMachine")
     there = {name for name, one in resources.items() if one["Type"] in needed}
-    there = {name for name in there if "KeepRevision" not in name}
+    there = {name for name in there if "KeepRevision" not in name and "UpdateCheck" not in name}
     assert len(there) == 39
     assert there <= set(service["DependsOn"])
 
