@@ -42,6 +42,7 @@ UNLOCKED = "ECS stopped a voter that it had no slot or no time to protect, besid
 UNSEEN = "a crashing version took votes by itself while no function could act"
 SCALED_OUT = "a raised desired count added a failing voter beside the one that baked"
 IGNORED_ALARM = "a node was replaced under an alarm that was firing before the deployment began"
+INHERITED_ALARM = "a fix ignored an alarm that fired before the guard began to track the fix"
 FAIL_AS_VOTERS = (CRASHES_AS_VOTER, HANGS_AS_VOTER)
 RETRY_SECONDS = 60.0
 """From the end of an outage until Lambda or Step Functions tries again."""
@@ -233,7 +234,7 @@ class RollingWatcher(Watcher):
             if not self.forced:
                 self.say("quorum", "the cluster has lost its quorum")
         failed = (self._has_failed(one) for one in service.primaries.values())
-        shows = (world.aws.alarms and not self._began_under_alarm()) or any(failed)
+        shows = (world.aws.alarms and not self._why_alarm_is_ignored()) or any(failed)
         self.bad_since = (self.bad_since or world.hub.now) if shows else None
         self._alarmed = bool(world.aws.alarms)
         settled = all(map(service.is_current, service.staying)) and not self._misplaced()
@@ -248,14 +249,44 @@ class RollingWatcher(Watcher):
                 "converted", f"the old version got the volume of {service.unread[0].set.group}"
             )
 
-    def _began_under_alarm(self) -> bool:
-        """Whether a tool has deployed while the alarm fired. ECS then ignores that alarm for the
-        whole deployment, and so does the guard: it may be the reason for a fix."""
+    def _why_alarm_is_ignored(self) -> str:
+        """Return the known exception that lets a tool's deployment ignore the alarm, if any.
+
+        If the tool deployed while the alarm fired, ECS ignores that alarm for the whole deployment,
+        and so does the guard: it may be the reason for a fix."""
         world = self.world
         alarms = [one for one in world.schedule if one.kind == "alarm"]
         made = min(one.made for one in world.service.primaries.values()) - world.began
-        is_tools = any(one.kind == "update" and abs(one.at - made) < 1 for one in world.schedule)
-        return is_tools and any(one.at < made < one.at + one.seconds for one in alarms)
+        if not any(one.kind == "update" and abs(one.at - made) < 1 for one in world.schedule):
+            return ""
+        if any(one.at < made < one.at + one.seconds for one in alarms):
+            return IGNORED_ALARM
+        return INHERITED_ALARM if self._inherits_alarm(world.began + made) else ""
+
+    def _inherits_alarm(self, deployed_at: float) -> bool:
+        """Whether the alarm was firing when the guard began to track a deployment that interrupted
+        the rollback of a failed version. The guard attributes the alarm to that version."""
+        world = self.world
+        reads = (
+            call.at
+            for call in world.calls.made
+            if (call.by, call.operation) == ("CreateDeployment", "describe_alarms")
+        )
+        tracked_at = next((at for at in reads if at > deployed_at), math.inf)
+        was_firing = any(
+            fault.at < tracked_at - world.began < fault.at + fault.seconds
+            for fault in world.schedule
+            if fault.kind in ("alarm", "silenced")
+        )
+        was_rolling_back = any(
+            execution.started < deployed_at < (execution.stopped or 0)
+            and any(
+                title.startswith("rolling back") for title, _ in messages_about(world, execution)
+            )
+            for execution in world.machines.all.values()
+            if execution.ended and execution.ended.at == "Superseded"
+        )
+        return was_firing and was_rolling_back
 
     def _has_failed(self, one: TaskSet) -> bool:
         """Up to two tasks that no poll has seen vote are forgiven once their secret is mended."""
@@ -314,8 +345,8 @@ class RollingWatcher(Watcher):
             if forward and not service.is_current(task):
                 if shown and not (self._repairs(task) or self._is_due(task)):
                     self.say("bad", f"{did} after the version had shown as bad")
-                if world.aws.alarms and self._began_under_alarm():
-                    self.ignored_alarm = IGNORED_ALARM
+                if world.aws.alarms and (exception := self._why_alarm_is_ignored()):
+                    self.ignored_alarm = exception
                 self._judge_gates(did, task)
 
     def _may_leave_unbaked(self, task: Task, forward: bool) -> bool:

@@ -1,0 +1,66 @@
+"""Two risks that the guard accepts so that a hotfix isn't delayed or rolled back."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorumshift.guard.aws.fleet import NamedAlarms
+from quorumshift.guard.decisions import baking
+from tests.crash.campaign import tally_of_seeds
+from tests.crash.faults import read
+from tests.crash.rolling.judges import INHERITED_ALARM
+from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
+
+pytestmark = pytest.mark.extended
+
+TWO_HANGS = "hang@60#1 hang@300#1"
+"""Both remaining old nodes hang while the hotfix's first node bakes."""
+LAYOUTS = ("static", "static,outside", "double,outside")
+FIRST_VERSION_FAILS = "nospace@31.7+400#5"
+
+
+def simulate(engine, faults):
+    world = RollingWorld(read(faults, KINDS), engine=f"rolling:{engine}")
+    return world, world.run()
+
+
+@pytest.mark.parametrize("engine", LAYOUTS)
+def test_a_hotfix_keeps_the_quorum_while_two_old_nodes_hang_four_minutes_apart(engine):
+    world, result = simulate(engine, TWO_HANGS)
+    assert [at - world.began for at in world.deeds.struck] == [60, 300]
+    assert (result.wrong, world.watcher.is_lost) == ((), False)
+    assert world.first.ended.at == "Deployed"
+
+
+@pytest.mark.parametrize("engine", LAYOUTS)
+def test_the_quorum_is_lost_if_a_hung_node_waits_for_the_bake(engine, monkeypatch):
+    monkeypatch.setattr(baking, "broken", lambda *_: set())
+    assert simulate(engine, TWO_HANGS)[1].kinds == ("quorum",)
+
+
+def test_a_fix_may_ignore_an_alarm_that_fires_before_the_guard_tracks_it():
+    tally = tally_of_seeds([972059], ROLLING_ENGINES)
+    assert (tally.wrong, dict(tally.forced)) == ([], {972059: INHERITED_ALARM})
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        f"{FIRST_VERSION_FAILS} update@33.8 alarm@36.5+900",
+        f"{FIRST_VERSION_FAILS} update@33.8 alarm@34+0.5 alarm@100+900",
+        f"{FIRST_VERSION_FAILS} update@900 alarm@900.9+900",
+        "update@33.8 alarm@34.7+900",
+    ],
+    ids=[
+        "it fires a second after tracking starts",
+        "it had cleared when tracking started",
+        "the rollback had finished",
+        "the previous version had not failed",
+    ],
+)
+def test_ignoring_any_other_alarm_fails_the_invariant_check(faults, monkeypatch):
+    _, result = simulate("double,outside,tagged", faults)
+    assert (result.wrong, result.forced) == ((), "")
+
+    monkeypatch.setattr(NamedAlarms, "describe", lambda self: ())
+    assert "bad" in simulate("double,outside,tagged", faults)[1].kinds
