@@ -210,6 +210,79 @@ def test_an_alarms_threshold_is_updated(stack, world):
     assert found["MetricAlarms"][0]["Threshold"] == 5
 
 
+def test_auto_scaling_is_updated_and_removed(stack, world, service):
+    service.create(desired=0)
+    client, path = world.client("application-autoscaling"), f"service/{service.name}/{service.name}"
+    metric = {"PredefinedMetricType": "ECSServiceAverageCPUUtilization"}
+
+    def template(maximum, percent):
+        target = resource(
+            "ApplicationAutoScaling::ScalableTarget",
+            ServiceNamespace="ecs",
+            ResourceId=path,
+            ScalableDimension="ecs:service:DesiredCount",
+            MinCapacity=0,
+            MaxCapacity=maximum,
+        )
+        policy = resource(
+            "ApplicationAutoScaling::ScalingPolicy",
+            PolicyName="cpu",
+            PolicyType="TargetTrackingScaling",
+            ScalingTargetId=ref("Target"),
+            TargetTrackingScalingPolicyConfiguration={
+                "PredefinedMetricSpecification": metric,
+                "TargetValue": percent,
+            },
+        )
+        return {"Target": target, "Policy": policy}
+
+    def settings():
+        targets = client.describe_scalable_targets(ServiceNamespace="ecs", ResourceIds=[path])
+        policies = client.describe_scaling_policies(ServiceNamespace="ecs", ResourceId=path)
+        return [target["MaxCapacity"] for target in targets["ScalableTargets"]] + [
+            policy["TargetTrackingScalingPolicyConfiguration"]["TargetValue"]
+            for policy in policies["ScalingPolicies"]
+        ]
+
+    stack.deploy(template(5, 70))
+    stack.deploy(template(7, 50))
+    assert settings() == [7, 50]
+    stack.deploy(VPC)
+    assert settings() == []
+
+
+def test_a_deployment_groups_configuration_is_updated(stack, world, role):
+    application = resource("CodeDeploy::Application", ComputePlatform="ECS")
+    for config in ("ECSLinear10PercentEvery1Minutes", "ECSAllAtOnce"):
+        group = resource(
+            "CodeDeploy::DeploymentGroup",
+            ApplicationName=ref("Application"),
+            ServiceRoleArn=role,
+            DeploymentConfigName=f"CodeDeployDefault.{config}",
+        )
+        stack.deploy({"Application": application, "Group": group})
+    found = world.client("codedeploy").get_deployment_group(
+        applicationName=stack.physical_id("Application"),
+        deploymentGroupName=stack.physical_id("Group"),
+    )
+    assert found["deploymentGroupInfo"]["deploymentConfigName"] == "CodeDeployDefault.ECSAllAtOnce"
+
+
+def test_a_schedules_expression_is_updated(stack, world, role, machine):
+    target = {"Arn": machine({"End": {"Type": "Succeed"}}), "RoleArn": role}
+    for hour in (4, 5):
+        schedule = resource(
+            "Scheduler::Schedule",
+            ScheduleExpression=f"cron(0 {hour} * * ? *)",
+            FlexibleTimeWindow={"Mode": "OFF"},
+            State="DISABLED",
+            Target=target,
+        )
+        stack.deploy({"Schedule": schedule})
+    found = world.client("scheduler").get_schedule(Name=stack.physical_id("Schedule"))
+    assert found["ScheduleExpression"] == "cron(0 5 * * ? *)"
+
+
 @pytest.mark.parametrize("value", ["new", att("Port", "Value")], ids=["literal", "attribute"])
 def test_an_imported_value_changes_only_after_the_import_is_removed(stack, world, value):
     importer, imports = Stack(world), {"Copy": parameter({"Fn::ImportValue": stack.name})}

@@ -11,11 +11,13 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from botocore import xform_name
+
 from awsstage.cloudformation import prepare, security_groups
 from awsstage.cloudformation.shapes import parameters
 from awsstage.cloudformation.template import Json
 from awsstage.core.loud import NotStaged
-from awsstage.core.world import World
+from awsstage.core.world import ACCOUNT, REGION, World
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,13 +137,28 @@ def _update_service(world: World, change: Change) -> None:
     client.update_service(service=change.physical_id, **parameters(given, shape))
 
 
-def _update_schedule(world: World, change: Change) -> None:
-    """UpdateSchedule replaces the whole schedule."""
-    scheduler = world.client("scheduler")
-    taken = scheduler.meta.service_model.operation_model("UpdateSchedule").input_shape.members
-    current = scheduler.get_schedule(Name=change.physical_id)
-    kept = {key: value for key, value in current.items() if key in taken}
-    scheduler.update_schedule(**kept | change.new_values({"Description": ""}))
+def _update_scalable_target(world: World, change: Change) -> None:
+    _send(world, "application-autoscaling", "RegisterScalableTarget", change.after)
+
+
+def _update_scaling_policy(world: World, change: Change) -> None:
+    policy = prepare.scaling_policy(change.after, world.client)
+    _send(world, "application-autoscaling", "PutScalingPolicy", policy)
+
+
+def _update_deployment_group(world: World, change: Change) -> None:
+    """Edit moto's record directly, because moto has no UpdateDeploymentGroup."""
+    from moto.codedeploy.models import codedeploy_backends
+
+    from awsstage.codedeploy.alarms import check_count
+
+    model = world.client("codedeploy").meta.service_model.operation_model("UpdateDeploymentGroup")
+    changed = parameters(change.new_values({}), model.input_shape)
+    check_count(changed.get("alarmConfiguration"))
+    backend = codedeploy_backends[ACCOUNT][REGION]
+    group = backend.get_deployment_group(change.after["ApplicationName"], change.physical_id)
+    for name, value in changed.items():
+        setattr(group, xform_name(name), value)
 
 
 def _update_listener_rule(world: World, change: Change) -> None:
@@ -244,6 +261,14 @@ FOLLOW_STACK_TAGS = frozenset({f"{_ELB}::Listener", f"{_ELB}::ListenerRule", "AW
 the template's weights (aws/aws-cdk, issue 36649). AWS doesn't say which updates do that, so we
 assume that all of them do."""
 _UPDATERS: dict[str, tuple[str, Updater]] = {
+    "AWS::ApplicationAutoScaling::ScalableTarget": (
+        "MaxCapacity MinCapacity",
+        _update_scalable_target,
+    ),
+    "AWS::ApplicationAutoScaling::ScalingPolicy": (
+        "TargetTrackingScalingPolicyConfiguration",
+        _update_scaling_policy,
+    ),
     "AWS::CDK::Metadata": ("Analytics", _ignore),
     "AWS::CloudWatch::Alarm": (
         "AlarmActions AlarmDescription ComparisonOperator DatapointsToAlarm Dimensions"
@@ -256,6 +281,11 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
         _sends_all("cloudwatch", "PutDashboard", "DashboardName"),
     ),
     "AWS::CodeBuild::Project": ("Environment Source", _update_build_project),
+    "AWS::CodeDeploy::DeploymentGroup": (
+        "AlarmConfiguration AutoRollbackConfiguration BlueGreenDeploymentConfiguration"
+        " DeploymentConfigName",
+        _update_deployment_group,
+    ),
     "AWS::EC2::SecurityGroup": ("SecurityGroupEgress SecurityGroupIngress", _update_security_group),
     "AWS::EC2::SecurityGroupEgress": ("Description", _ignore),
     "AWS::EC2::SecurityGroupIngress": ("Description", _ignore),
@@ -281,7 +311,11 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
         " ".join([*_FUNCTION_DEFAULTS, "Code", "Handler", "Role"]),
         _update_function,
     ),
-    "AWS::Scheduler::Schedule": ("Description", _update_schedule),
+    "AWS::S3::Bucket": ("LifecycleConfiguration", _ignore),
+    "AWS::Scheduler::Schedule": (
+        "Description FlexibleTimeWindow ScheduleExpression ScheduleExpressionTimezone State Target",
+        _sends_all("scheduler", "UpdateSchedule", "Name"),
+    ),
     "AWS::SecretsManager::Secret": ("Description", _update_secret),
     "AWS::SQS::QueuePolicy": ("PolicyDocument", _update_queue_policy),
     "AWS::SSM::Parameter": ("AllowedPattern Description Type Value", _update_parameter),

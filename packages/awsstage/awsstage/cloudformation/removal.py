@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from awsstage.cloudformation import custom, security_groups
+from awsstage.cloudformation import custom, prepare, security_groups
 from awsstage.cloudformation.blame import blame
 from awsstage.cloudformation.kinds import RECORDED
 from awsstage.cloudformation.stack_events import add_event
@@ -96,6 +96,12 @@ def _delete_inline_policy(world: World, _: str, given: Properties) -> None:
         world.client("iam").delete_role_policy(RoleName=role, PolicyName=given["PolicyName"])
 
 
+def _delete_scaling_policy(world: World, _: str, given: Properties) -> None:
+    policy = prepare.scaling_policy(given, world.client)
+    identity = {name: policy[name] for name in ("PolicyName", *_SCALABLE_TARGET)}
+    world.client("application-autoscaling").delete_scaling_policy(**identity)
+
+
 def _release_address(world: World, address: str, _: Properties) -> None:
     ec2 = world.client("ec2")
     (found,) = ec2.describe_addresses(PublicIps=[address])["Addresses"]
@@ -109,6 +115,7 @@ def _by_properties(service: str, operation: str, *names: str) -> Removal:
     )
 
 
+_SCALABLE_TARGET = ("ResourceId", "ScalableDimension", "ServiceNamespace")
 _UNHEEDED = frozenset(
     {
         *("AWS::Lambda::Permission", "AWS::S3::BucketPolicy"),
@@ -117,6 +124,10 @@ _UNHEEDED = frozenset(
 )
 """Nothing here asks a resource's own policy, so there is nothing to remove."""
 _REMOVALS: dict[str, Removal] = {
+    "AWS::ApplicationAutoScaling::ScalableTarget": _by_properties(
+        "application-autoscaling", "deregister_scalable_target", *_SCALABLE_TARGET
+    ),
+    "AWS::ApplicationAutoScaling::ScalingPolicy": _delete_scaling_policy,
     "AWS::CloudWatch::Alarm": lambda world, name, _: world.client("cloudwatch").delete_alarms(
         AlarmNames=[name]
     ),
