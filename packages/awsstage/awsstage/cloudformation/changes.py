@@ -1,7 +1,6 @@
 """Updates a resource in place, with the API calls that CloudFormation would make.
 
-Only the types and properties in ``_UPDATERS`` are supported. An updater also has to undo an update
-that failed halfway, when it's called with the old and new properties swapped.
+Only the types and properties in ``_UPDATERS`` are supported.
 """
 
 from __future__ import annotations

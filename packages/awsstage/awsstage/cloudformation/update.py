@@ -172,14 +172,14 @@ class _StackUpdate:
                 self._create(logical_id)
             else:
                 updater = changes.find_updater(wanted.kind, change)
-                self._record_attempt(wanted)
                 if (attributes := updater(self._world, change)) is not None:
                     self._models[logical_id].attributes = attributes
+                self._record_update(wanted)
 
     def _update_custom(self, wanted: Resource, change: Change) -> None:
         if "ServiceToken" in change.differing:
             raise ValueError("Modifying service token is not allowed.")
-        self._record_attempt(wanted)
+        self._record_update(wanted)  # a failed request is rolled back too
         physical_id, data = custom.update(self._world, self._stack.stack_id, wanted, change.before)
         model = self._models[wanted.logical_id]
         if physical_id != wanted.physical_id:  # the function has replaced the resource
@@ -187,8 +187,7 @@ class _StackUpdate:
             self._created.append(dataclasses.replace(wanted, physical_id=physical_id))
         model.physical_resource_id, model.attributes = physical_id, data
 
-    def _record_attempt(self, wanted: Resource) -> None:
-        """Record an update before making it, because a failed one is rolled back too."""
+    def _record_update(self, wanted: Resource) -> None:
         self._current[wanted.logical_id] = wanted
         self._updated.add(wanted.logical_id)
 
