@@ -103,7 +103,8 @@ def _published_by(stack: Any) -> list[Any]:
 def _registry() -> dict[str, Any]:
     from moto.cloudformation.models import cloudformation_backends
 
-    return cloudformation_backends[ACCOUNT][REGION].exports
+    by_name: dict[str, Any] = cloudformation_backends[ACCOUNT][REGION].exports
+    return by_name
 
 
 def _resolve(value: Any, stack: Any) -> Any:
