@@ -102,7 +102,7 @@ def _deploy(world: World, assembly: Path, name: str, artifact: dict[str, Any]) -
     properties = artifact["properties"]
     stack = properties.get("stackName", name)
     client = world.client("cloudformation")
-    there = {one["StackName"] for one in client.describe_stacks()["Stacks"]}
+    there = set(client.get_paginator("describe_stacks").paginate().search("Stacks[].StackName"))
     try:
         (client.update_stack if stack in there else client.create_stack)(
             StackName=stack,
