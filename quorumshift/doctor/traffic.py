@@ -574,9 +574,9 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
     )
     if not expected.adopt.blue_target_group:
         fix = (
-            "if you edited quorumshift.toml, update the stacks, which test the new check on the "
-            "running tasks first. If the target group was changed manually, make quorumshift.toml "
-            "match it or undo that change"
+            f"quorumshift.toml expects {path} on port {port}. If you edited the file, update the "
+            "stacks, which test the new check on the running tasks first. If the target group was "
+            "changed manually, make the file match it or undo that change"
         )
     checks.require((group.health_path, has) == (path, str(port)), name, seen, fix)
 
