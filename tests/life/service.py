@@ -169,7 +169,7 @@ class LiveService(TerminalRehearsal):
         """Kill a follower's task, and wait until its process has ended."""
         leader = self.observer.snapshot().leader
         task = next(task for task in self.ecs.tasks() if task.pid and task.address != leader)
-        self.ecs.kill(task)
+        self.ecs.kill(task.arn)
         self.wait_until(lambda: task.arn not in self.list_tasks(), "the task to stop")
 
     def fire_canary(self) -> str:
