@@ -30,9 +30,8 @@ _ECS_SERVICE_KEYS = (
     "service.health_grace_seconds",
     "service.on_demand_base",
 )
-"""The keys that are properties of the ECS service."""
 _HOOK_KEYS = ("alarms.own", "deployment.hook_minutes")
-"""These are too, if the service was created for the ``ecs`` engine."""
+_TAG_KEYS = ("environment.name", "environment.tags")
 
 
 def list_refusals(edit: Edit, service: RunningService) -> list[str]:
@@ -103,10 +102,19 @@ def _list_route_settings(configuration: Configuration) -> list[object]:
     return [tags, balancer.certificate, balancer.test_listener_port, production_port]
 
 
+def _list_ecs_service_keys(configuration: Configuration) -> tuple[str, ...]:
+    """Return the keys that make CloudFormation update the ECS service. As in ``KeepRevision``, the
+    stack's tags count unless the service was created for CodeDeploy."""
+    if configuration.created_for_ecs:
+        return (*_ECS_SERVICE_KEYS, *_HOOK_KEYS, *_TAG_KEYS)
+    if not configuration.layout.has_load_balancer:
+        return (*_ECS_SERVICE_KEYS, *_TAG_KEYS)
+    return _ECS_SERVICE_KEYS
+
+
 def _check_ecs_service(edit: Edit, service: RunningService) -> Iterator[str]:
     """Check an update of the ECS service, for which CloudFormation resends every property."""
-    keys = (*_ECS_SERVICE_KEYS, *_HOOK_KEYS) if edit.new.created_for_ecs else _ECS_SERVICE_KEYS
-    changed = edit.list_changed(keys)
+    changed = edit.list_changed(_list_ecs_service_keys(edit.new))
     if not changed:
         return
     if edit.new.deployment.moved_from_codedeploy and not service.is_deployed_by_codedeploy():

@@ -209,6 +209,8 @@ def test_an_unrelated_edit_must_not_undo_a_scale_out():
     assert "from 5 tasks to 3" in refusal(ENGINES["ecs"], alarms, desired_count=5)
     assert not refusal(ENGINES["ecs"], alarms | {"service.desired_count": 5}, desired_count=5)
     assert not refusal(ENGINES["codedeploy"], alarms, desired_count=5)
+    tags = {"environment.tags": {"team": "data"}}
+    assert "from 5 tasks to 3" in refusal(ENGINES["rolling"], tags, desired_count=5)
 
 
 def test_scaling_in_requires_reconciliation():
