@@ -125,7 +125,7 @@ def test_the_doctor_names_what_was_spoilt(came_up: dict[str, Any]) -> None:
         "roles/deployment role",
     }
     assert (
-        "set the health check to /health on port 8080"
+        "quorumshift.toml expects /health on port 8080"
         in told["traffic/health check of sample-blue"]
     )
     assert "no listener on port 9090; found listeners on 8080" in told["traffic/test listener"]
