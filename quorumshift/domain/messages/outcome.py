@@ -59,7 +59,7 @@ _REPAIRS = {
     "update-task-protection). Run `quorumshift status` to list them.",
     "RollbackFailed": "Do not stop any voting task. Run `quorumshift plan` to see which tasks "
     "are voters and what is blocking the rollback. If the old version cannot start, follow "
-    "`quorumshift manual blue-green/operations#a-rollback-is-stuck`.",
+    "blue-green/operations#a-rollback-is-stuck in the manual.",
     "TrafficAstray": "Run `quorumshift doctor` to check the production listener and the health "
     "of its targets.",
 }
